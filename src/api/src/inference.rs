@@ -1,11 +1,16 @@
 //! The messages that a router's inference proxy exchanges with syncers, and its reports to the supervisors. A *worker*
 //! is the Python process of one instance of a Triton model.
 
+mod outcomes;
+mod triton_error;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::RouterId;
 use serde::{Deserialize, Serialize};
 
+pub use self::outcomes::{Comparison, Fault, Outcomes, Tally, Tolerance, compare};
+pub use self::triton_error::{KnownError, dead_worker};
 use crate::rest::InferencePod;
 
 /// A router posts a [`RoutePoll`] to this path of a syncer, and receives a [`SyncerStatus`].
@@ -28,10 +33,51 @@ pub struct RoutePoll {
     pub router: u64,
     /// The id of the [`Drain`] that this router has completed.
     pub drained: Option<u64>,
-    /// Calls by model. Triton's own counters miss the errors that a Python model returns.
+    /// Calls by model, for syncers that do not know `outcomes`.
     pub calls: BTreeMap<String, Counts>,
     /// The instance whose worker Triton reported dead, by the model that was called.
     pub dead_workers: BTreeMap<String, String>,
+    /// The calls of this pod and of its peers, by model.
+    pub outcomes: BTreeMap<String, Comparison>,
+    /// The router's current judgement of each model that the pod serves.
+    pub standings: BTreeMap<String, Standing>,
+    /// What the syncers of the other pods have found.
+    pub peer_samples: SampleChecks,
+}
+
+/// A router's judgement of one model on one pod.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Standing {
+    /// The version that was judged.
+    pub version: u64,
+    /// Whether another pod takes calls for the model.
+    pub has_peer: bool,
+    /// Whether calls have waited for seconds without any response.
+    pub is_stalled: bool,
+    /// Why the router avoids the pod for this model, if it does.
+    pub ejected: Option<Fault>,
+}
+
+/// How syncers compare a sample through the routers. One that fails a model's sample publishes a random id. The others
+/// then run their sample, and publish that id if they pass.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SampleChecks {
+    /// The id of each failure, by model.
+    pub failed: BTreeMap<String, u64>,
+    /// The id of the failure after which the sample passed here, by model.
+    pub passed: BTreeMap<String, u64>,
+}
+
+/// A version that a pod serves during a rollout, while its peers may still serve another.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Candidate {
+    /// The pod's share of the model's stateless calls. By default all pods have the same.
+    pub percent: Option<u8>,
+    /// The operator wants this version even if it fails calls that the other version answers.
+    pub is_trusted: bool,
 }
 
 /// A number of inference requests.
@@ -63,6 +109,14 @@ pub struct SyncerStatus {
     pub registry: String,
     /// Whether the registry answered the syncer's last report.
     pub registry_up: bool,
+    /// The versions under test, by model.
+    pub candidates: BTreeMap<String, Candidate>,
+    /// The results of its samples outside rollouts.
+    pub samples: SampleChecks,
+    /// How often it has reloaded each model to repair it. Earlier outcomes then no longer count.
+    pub reloads: BTreeMap<String, u64>,
+    /// The syncer was told to stop, so its Triton probably stops next.
+    pub is_stopping: bool,
 }
 
 /// A request to keep calls away from a pod.
@@ -94,36 +148,5 @@ impl Drain {
             .as_deref()
             .zip(model)
             .is_none_or(|(drained, called)| drained == called)
-    }
-}
-
-/// The model instance whose Python worker has died, if a Triton error message reports that. The error has no code of
-/// its own.
-#[must_use]
-pub fn dead_worker(message: &str) -> Option<&str> {
-    let (before, _) = message
-        .split_once("' is not healthy")
-        .filter(|(before, _)| before.contains("Stub process '"))
-        .or_else(|| message.split_once("', message: Stub process is not healthy"))?;
-    Some(before.rsplit_once('\'')?.1)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_dead_worker_is_named_also_within_an_ensemble() {
-        for (message, instance) in [
-            ("Stub process 'a_0_0' is not healthy.", Some("a_0_0")),
-            ("in ensemble 'e', Stub process 'b_0_1' is not healthy.", Some("b_0_1")),
-            (
-                "for model instance 'a_0', message: Stub process is not healthy.",
-                Some("a_0"),
-            ),
-            ("ValueError: patient 'x' is not healthy", None),
-        ] {
-            assert_eq!(dead_worker(message), instance);
-        }
     }
 }

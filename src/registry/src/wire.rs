@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::manifest::Manifest;
-use crate::rollout::{Event, Report, Strategy, Versions};
+use crate::rollout::{CanaryCalls, Event, Policy, Report, Strategy, Versions};
 
 /// The server abandons a request after this long.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(90);
@@ -86,6 +86,20 @@ pub enum Action {
         /// By default, each model keeps its strategy.
         strategy: Option<Strategy>,
     },
+    /// The same with a canary or accepted errors, which an earlier release would ignore too.
+    DeployWithPolicy {
+        /// The version's number.
+        version: u64,
+        /// Other models, which form one rollout and one rollback with this one.
+        #[serde(default)]
+        with: Versions,
+        /// By default, each model keeps its strategy.
+        strategy: Option<Strategy>,
+        /// How the rollout treats the version.
+        policy: Policy,
+    },
+    /// Let the rollout of a canary continue.
+    Promote,
     /// Cancel the running rollout, or else roll out the previous version.
     Rollback,
     /// Unload the model.
@@ -159,6 +173,20 @@ pub struct DeploymentView {
     /// How pods replace a version.
     #[serde(default)]
     pub strategy: Strategy,
+    /// Present while the rollout waits for a promotion.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub canary: Option<CanaryView>,
+}
+
+/// The pod that serves a new version while its rollout waits.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct CanaryView {
+    /// The pod's name.
+    pub pod: String,
+    /// Its requested share of the calls.
+    pub percent: u8,
+    /// The calls of both versions.
+    pub calls: CanaryCalls,
 }
 
 /// The state of a deployment.

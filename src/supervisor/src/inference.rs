@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_api::inference::Report;
-use quorate_api::rest::{Health, InferencePod, InferenceStatus};
+use quorate_api::rest::{Health, InferencePod, InferencePodState, InferenceStatus};
 use quorate_model::mariadb::Timestamped;
 use quorate_model::{Moment, RouterId};
 
@@ -97,7 +97,13 @@ impl Inference {
         let mut pods = Vec::from_iter(reports.iter().flat_map(|(_, pods)| pods.iter()));
         pods.sort_by_key(|&pod| (&pod.address, pod.state, pod.pool.is_none()));
         pods.dedup_by_key(|pod| &pod.address);
-        let pods = Vec::from_iter(pods.into_iter().cloned());
+        let mut pods = Vec::from_iter(pods.into_iter().cloned());
+        // A router without calls for a model cannot see that it fails.
+        for pod in pods.iter_mut().filter(|pod| pod.state != InferencePodState::Down) {
+            let views = reports.iter().flat_map(|(_, pods)| pods.iter());
+            let views = views.filter(|view| view.address == pod.address);
+            pod.failing = views.flat_map(|view| view.failing.iter().cloned()).collect();
+        }
         let problems = findings::problems(&pods, &reports);
         Some((pods, problems))
     }
@@ -173,6 +179,23 @@ mod tests {
                 "inference.unobserved"
             );
             assert_eq!(inference.status(at(9000)), None);
+        }
+    }
+
+    #[test]
+    fn a_model_that_fails_for_one_router_is_reported() {
+        for (pods, state, code) in [
+            (1, Health::Degraded, "inference.pod_failing"),
+            (2, Health::Unavailable, "inference.model_failing"),
+        ] {
+            let (mut inference, mut second) = (Inference::default(), report("r2", [(Serving, Some(1)); 2]));
+            for pod in &mut second.pods[..pods] {
+                pod.failing.insert("m".to_owned());
+            }
+            inference.receive(at(0), report("r1", [(Serving, Some(1)); 2]));
+            inference.receive(at(0), second);
+            let status = inference.status(at(1)).unwrap();
+            assert_eq!((status.state, status.findings[0].code.as_str()), (state, code));
         }
     }
 

@@ -1,6 +1,6 @@
 //! Inference in `GET /v1/status`, as the routers report it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -36,6 +36,9 @@ pub struct InferencePod {
     pub state: InferencePodState,
     /// The models that it should serve, each with the version that works, if one does.
     pub models: BTreeMap<String, Option<u64>>,
+    /// The models whose calls fail or hang on it, or that fail their sample there.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub failing: BTreeSet<String>,
     /// The URL of its syncer's model registry.
     pub registry: Option<String>,
     /// Whether the syncer reaches that registry. Null if no syncer responds.

@@ -49,7 +49,7 @@ enum ModelVerb {
 
 #[derive(Debug, clap::Subcommand)]
 enum Request {
-    /// Store a Triton model directory as a new version; repeat the command to resume
+    /// Store a Triton model directory, or an MLflow model with an ONNX flavour, as a new version; repeat the command to resume
     Push(transfer::PushOptions),
     /// Download and verify a version
     Pull(transfer::PullOptions),
@@ -65,6 +65,8 @@ enum Request {
         #[command(flatten)]
         versions: deploy::Candidates,
     },
+    /// Roll out the version of a model's canary to the other pods
+    Promote(deploy::DeployOptions),
     /// Cancel a model's rollout, or else return to its previous version, with the models that were deployed together
     Rollback(deploy::DeployOptions),
     /// Unload a model from all pods of a pool; its versions stay stored
@@ -104,6 +106,7 @@ async fn send(console: Console, client: &Client, request: Request) -> anyhow::Re
         Request::Deploy { options, versions } => {
             deploy::run(console, client, &options, versions.action(&options)?).await
         }
+        Request::Promote(options) => deploy::run(console, client, &options, Action::Promote).await,
         Request::Rollback(options) => deploy::run(console, client, &options, Action::Rollback).await,
         Request::Undeploy(options) => deploy::run(console, client, &options, Action::Undeploy).await,
         Request::Status { name, pool } => status::run(console, client, &Filter { model: name, pool }).await,

@@ -29,7 +29,10 @@ pub(crate) async fn check(
         .unwrap_or_default();
     match action {
         Action::Undeploy => check_unused(catalog, name, &pool, model).await,
-        Action::Deploy { .. } | Action::DeployWith { .. } => check_pins(catalog, &pool, requested).await,
+        Action::Promote => Ok(()),
+        Action::Deploy { .. } | Action::DeployWith { .. } | Action::DeployWithPolicy { .. } => {
+            check_pins(catalog, &pool, requested).await
+        }
         Action::Rollback => {
             let previous = pool.rollback_versions(model).unwrap_or_default();
             match timeout(ROLLBACK_TIMEOUT, check_pins(catalog, &pool, &previous)).await {

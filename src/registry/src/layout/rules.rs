@@ -1,5 +1,7 @@
 //! The conditions that a version must meet before it gets a number.
 
+use std::collections::BTreeSet;
+
 use crate::error::valid_name;
 use crate::manifest::{CHUNK_BYTES, CONFIG_FILE, Manifest, SAMPLES_FILE, VERSION_DIR};
 use crate::{Error, Result, pbtxt};
@@ -59,6 +61,23 @@ pub(crate) fn check_content(model: &str, manifest: &Manifest, config: &[u8], sam
     }
     check_model_file(manifest, &fields)
         .map_err(|problem| Error::invalid(format!("model `{model}`: {problem}"), LAYOUT_HINT))
+}
+
+/// The backend of a configuration that names none, if the files of its version directory allow only one.
+pub(crate) fn implied_backend(config: &str, files: &BTreeSet<String>) -> Option<&'static str> {
+    const BY_FILE: [(&str, &str); 4] = [
+        ("model.py", "python"),
+        ("model.onnx", "onnxruntime"),
+        ("model.plan", "tensorrt"),
+        ("model.pt", "pytorch"),
+    ];
+    let fields = ["backend", "platform", "default_model_filename"];
+    let is_named = fields.iter().any(|field| !pbtxt::values(config, &[field]).is_empty());
+    let mut found = BY_FILE.iter().filter(|(file, _)| !is_named && files.contains(*file));
+    found
+        .next()
+        .filter(|_| found.next().is_none())
+        .map(|(_, backend)| *backend)
 }
 
 fn check_model_file(manifest: &Manifest, fields: &[pbtxt::Field<'_>]) -> Result<(), String> {

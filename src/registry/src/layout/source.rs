@@ -6,6 +6,9 @@ use std::io::{self, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use tempfile::NamedTempFile;
+
+use super::mlflow;
 use super::rules::{LAYOUT_HINT, check_content, check_manifest};
 use crate::manifest::{
     CHUNK_BYTES, CONFIG_FILE, FILES_MAX, FileEntry, Manifest, SAMPLES_FILE, VERSION_DIR, is_version, sha256,
@@ -34,6 +37,8 @@ pub struct Source {
     pub(crate) manifest: Manifest,
     /// Where each file of the manifest is, in the same order.
     pub(crate) paths: Vec<PathBuf>,
+    /// The configuration of an MLflow model that has none. It is deleted with this.
+    _generated: Option<NamedTempFile>,
 }
 
 impl Source {
@@ -42,7 +47,20 @@ impl Source {
     /// # Errors
     /// If a file is unreadable or the layout is not Triton's.
     pub fn read(model: &str, selection: Selection<'_>, progress: &dyn Fn(u64, u64)) -> Result<Self> {
-        let paths = collect(selection)?;
+        let mut paths = collect(selection)?;
+        let is_mlflow = selection.dir.join(mlflow::DESCRIPTOR).exists();
+        let generated = (is_mlflow && !paths.contains_key(CONFIG_FILE)).then(|| {
+            let file = NamedTempFile::new()?;
+            fs::write(&file, mlflow::CONFIG).map(|()| file)
+        });
+        let generated = generated
+            .transpose()
+            .map_err(|error| Error::io("write", &std::env::temp_dir(), &error))?;
+        paths.extend(
+            generated
+                .iter()
+                .map(|file| (CONFIG_FILE.to_owned(), file.path().to_owned())),
+        );
         let total: u64 = paths
             .values()
             .map(|path| path.metadata().map_or(0, |it| it.len()))
@@ -70,6 +88,7 @@ impl Source {
             model: model.to_owned(),
             manifest,
             paths: paths.into_values().collect(),
+            _generated: generated,
         })
     }
 
@@ -80,7 +99,7 @@ impl Source {
     }
 }
 
-fn unreadable(path: &Path) -> impl Fn(io::Error) -> Error {
+pub(super) fn unreadable(path: &Path) -> impl Fn(io::Error) -> Error {
     move |error| {
         refused(
             path,
@@ -90,7 +109,7 @@ fn unreadable(path: &Path) -> impl Fn(io::Error) -> Error {
     }
 }
 
-fn refused(path: &Path, problem: &str, hint: &str) -> Error {
+pub(super) fn refused(path: &Path, problem: &str, hint: &str) -> Error {
     Error::invalid(format!("`{}` {problem}", path.display()), hint)
 }
 
@@ -100,7 +119,11 @@ fn collect(selection: Selection<'_>) -> Result<BTreeMap<String, PathBuf>> {
     let (versions, mut pending): (Vec<_>, Vec<_>) = entries(&root)?
         .into_iter()
         .partition(|(name, path)| is_version(name) && path.is_dir());
-    if !root.join(CONFIG_FILE).exists() {
+    if versions.is_empty() && root.join(mlflow::DESCRIPTOR).exists() {
+        pending = mlflow::arrange(&root, pending)?;
+    } else if root.join(CONFIG_FILE).exists() {
+        pending.push((VERSION_DIR.to_owned(), version_directory(selection, &versions)?));
+    } else {
         let is_repository = pending.iter().any(|(_, path)| path.join(CONFIG_FILE).exists());
         let hint = if is_repository {
             "this is a model repository: push each of its model directories separately"
@@ -109,7 +132,6 @@ fn collect(selection: Selection<'_>) -> Result<BTreeMap<String, PathBuf>> {
         };
         return Err(refused(selection.dir, "has no config.pbtxt", hint));
     }
-    pending.push((VERSION_DIR.to_owned(), version_directory(selection, &versions)?));
     let mut files = BTreeMap::new();
     while let Some((name, path)) = pending.pop() {
         let target = path.canonicalize().map_err(unreadable(&path))?;

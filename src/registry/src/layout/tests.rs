@@ -111,3 +111,33 @@ fn only_links_to_files_inside_the_directory_are_followed() {
     let _socket = UnixListener::bind(dir.path().join("s")).unwrap();
     assert_refused(&dir, "not a regular file");
 }
+
+#[test]
+fn an_mlflow_model_gets_tritons_layout_and_keeps_its_external_weights() {
+    let descriptor =
+        "flavors:\n  onnx:\n    data: net.onnx\n  python_function:\n    env: {conda: conda.yaml}\nmodel_uuid: ";
+    let pushed = ["a", "b"].map(|id| {
+        let descriptor = format!("{descriptor}{id}\n");
+        let dir = directory(&[
+            ("MLmodel", &descriptor),
+            ("net.onnx", "graph"),
+            ("net.onnx_data", "weights"),
+            ("conda.yaml", id),
+        ]);
+        read(&dir, None).unwrap()
+    });
+    let names = Vec::from_iter(pushed[0].manifest.files.iter().map(|file| file.path.as_str()));
+    assert_eq!(names, ["1/model.onnx", "1/net.onnx_data", "config.pbtxt"]);
+    assert_eq!(fs::read_to_string(&pushed[0].paths[2]).unwrap().trim(), ONNX.1);
+    assert_eq!(pushed[0].manifest, pushed[1].manifest);
+    for (descriptor, words) in [
+        (
+            "flavors: {sklearn: {pickled_model: model.pkl}}",
+            "has no ONNX flavour, only [\"sklearn\"]",
+        ),
+        ("flavors: {onnx: {data: ../model.onnx}}", "not in its folder"),
+        ("flavors: [", "is invalid"),
+    ] {
+        assert_refused(&directory(&[("MLmodel", descriptor), ("model.onnx", "graph")]), words);
+    }
+}

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_model::UnixMillis;
 
-use super::{Cause, Event, EventKind, Failure, Pool, Rollout, RolloutError, Strategy, Versions};
+use super::{Cause, Event, EventKind, Failure, Policy, Pool, Rollout, RolloutError, Strategy, Versions};
 
 impl Pool {
     /// Queues a rollout, unless `version` is already stable or being rolled out.
@@ -25,6 +25,20 @@ impl Pool {
         strategy: Option<Strategy>,
         now: UnixMillis,
     ) -> Result<Vec<Event>, RolloutError> {
+        self.deploy_with_policy(versions, strategy, Policy::default(), now)
+    }
+
+    /// The same with a canary or accepted errors.
+    ///
+    /// # Errors
+    /// Also if the pool cannot follow the policy.
+    pub fn deploy_with_policy(
+        &mut self,
+        versions: &Versions,
+        strategy: Option<Strategy>,
+        policy: Policy,
+        now: UnixMillis,
+    ) -> Result<Vec<Event>, RolloutError> {
         let mut changed = versions.clone();
         changed.retain(|model, version| {
             self.models
@@ -36,11 +50,14 @@ impl Pool {
             let is_repeat = changed.iter().all(|(model, version)| {
                 rollout_of(model).is_some_and(|it| (it.id, it.version) == (running.id, *version))
             });
-            return is_repeat.then(Vec::new).ok_or_else(|| RolloutError::InProgress {
-                model: model.clone(),
-                version: running.version,
-            });
+            let (model, version) = (model.clone(), running.version);
+            return match running.canary() {
+                _ if is_repeat => self.update_policy(running.id, policy),
+                Some(_) => Err(RolloutError::HasCanary(model)),
+                None => Err(RolloutError::InProgress { model, version }),
+            };
         }
+        self.check_policy(&changed, policy, now)?;
         let recreates =
             |model: &String| strategy.or_else(|| Some(self.models.get(model)?.strategy)) == Some(Strategy::Recreate);
         let is_exclusive = changed.len() > 1 || changed.keys().any(recreates);
@@ -66,6 +83,8 @@ impl Pool {
                 passed: BTreeSet::new(),
                 is_rollback: false,
                 skipped: None,
+                policy,
+                is_alone: false,
             };
             events.push(rollout.event(EventKind::Started, model, None));
             deployment.generation += 1;
@@ -139,6 +158,7 @@ impl Pool {
                 started: now,
                 pod: None,
                 failure: None,
+                canary: None,
             });
         }
         events

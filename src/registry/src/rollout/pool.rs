@@ -6,7 +6,7 @@ use std::fmt;
 use quorate_model::UnixMillis;
 use serde::{Deserialize, Serialize};
 
-use super::{Failure, HighestVersions, Orders, Report, Strategy, Trial, Versions};
+use super::{CanaryChange, Failure, HighestVersions, Orders, Policy, Report, Strategy, Trial, Versions, Watch};
 
 /// Bounds the pool's row.
 const REJECTED_MAX: usize = 64;
@@ -66,6 +66,12 @@ pub struct Rollout {
     /// The pod whose Triton went down during a rollback. It loads the stable version afterwards.
     #[serde(default)]
     pub skipped: Option<String>,
+    /// As requested. A promotion removes the canary.
+    #[serde(default)]
+    pub policy: Policy,
+    /// Its canary is the only pod that serves the model.
+    #[serde(default)]
+    pub is_alone: bool,
 }
 
 /// A rollout that did not complete.
@@ -112,6 +118,9 @@ pub struct Event {
     pub pod: Option<String>,
     /// Present for [`EventKind::RolledBack`].
     pub failure: Option<Failure>,
+    /// What happened to a canary. The kind is then [`EventKind::PodPassed`], because earlier clients know no other.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub canary: Option<CanaryChange>,
 }
 
 /// The kinds of [`Event`].
@@ -156,6 +165,20 @@ pub enum RolloutError {
     /// A pod's syncer would ignore a group or a strategy.
     #[error("the syncer of pod {0} is too old to drain it; upgrade the pool first")]
     CannotDrain(String),
+    /// A pod's syncer would ignore a canary or accepted errors.
+    #[error("the syncer of pod {0} is too old for --canary and --accept-errors; upgrade the pool first")]
+    CannotCompare(String),
+    /// A canary would have nothing to be compared with.
+    #[error("a canary needs one model, and two pods that serve another version of it; deploy without --canary")]
+    NoPeer,
+    /// The model's canary waits for a decision.
+    #[error(
+        "`{0}` has a canary; finish it with `quorate model promote {0}`, or end it with `quorate model rollback {0}`"
+    )]
+    HasCanary(String),
+    /// There is nothing to promote.
+    #[error("`{0}` has no canary in this pool; start one with `quorate model deploy {0} VERSION --canary PERCENT`")]
+    NoCanary(String),
     /// The pool has reached its size limit.
     #[error("the pool already has the maximum of {0} pods; use another pool")]
     TooManyPods(usize),
@@ -175,8 +198,14 @@ impl Pool {
             (version.is_some() || deployment.rollout.is_none()).then(|| (model.clone(), version))
         });
         let turn = self.turn.as_ref().filter(|turn| turn.pod == pod);
+        let watched = self.rollouts().filter(|(_, rollout)| {
+            rollout.passed.contains(pod) || turn.is_some_and(|it| it.trial.rollout == rollout.id && !it.trial.cancelled)
+        });
         Orders {
             models: models.collect(),
+            watched: watched
+                .map(|(model, rollout)| (model.to_owned(), rollout.watch()))
+                .collect(),
             trial: turn.map(|turn| turn.trial.clone()),
             exclusive: self
                 .models
@@ -267,6 +296,16 @@ impl Rollout {
             started: self.started,
             pod: pod.map(str::to_owned),
             failure: None,
+            canary: None,
+        }
+    }
+
+    const fn watch(&self) -> Watch {
+        Watch {
+            rollout: self.id,
+            version: self.version,
+            policy: self.policy,
+            is_rollback: self.is_rollback,
         }
     }
 }
@@ -281,7 +320,11 @@ impl fmt::Display for Event {
             EventKind::RolledBack => "rolled back",
             EventKind::Undeployed => "undeployed",
         };
-        write!(formatter, "{} version {}: {what}", self.model, self.version)?;
+        write!(formatter, "{} version {}: ", self.model, self.version)?;
+        match self.canary {
+            Some(change) => write!(formatter, "{change}")?,
+            None => formatter.write_str(what)?,
+        }
         if let Some(pod) = &self.pod {
             write!(formatter, " on pod {pod}")?;
         }

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::pool::Turn;
 use super::{
-    Cause, Event, EventKind, Failure, Outcome, Pod, Pool, Report, Rollout, RolloutError, Strategy, Trial, TrialResult,
-    Versions,
+    CanaryChange, Cause, Event, EventKind, Failure, Outcome, Pod, Pool, Report, Rollout, RolloutError, Strategy, Trial,
+    TrialResult, Versions,
 };
 
 /// An idle pool stores an unchanged report only this often, to keep the binary log small.
@@ -32,6 +32,8 @@ pub enum Waiting {
     OnlyReadyPod(String),
     /// The next report of this pod.
     Report(String),
+    /// An operator's decision. This pod is the canary, with this percentage of the calls.
+    Promotion(String, u8),
 }
 
 impl Pod {
@@ -53,7 +55,7 @@ impl Pool {
     /// # Errors
     /// If the pod is new and the pool is full.
     pub fn report(&mut self, pod: &str, report: Report, now: UnixMillis) -> Result<Vec<Event>, RolloutError> {
-        let is_idle = self.turn.is_none() && self.running().is_none();
+        let is_idle = self.turn.is_none() && self.rollouts().next().is_none();
         match self.pods.get(pod) {
             Some(known) if is_idle && known.report == report && known.age_ms(now) < HEARTBEAT_MS => {
                 return Ok(Vec::new());
@@ -65,7 +67,7 @@ impl Pool {
         self.last_report = now;
         self.pods.values_mut().for_each(|pod| pod.silent_ms += elapsed);
         self.highest.merge(&report.highest);
-        let result = report.trial.clone();
+        let (result, rejections) = (report.trial.clone(), report.rejections.clone());
         self.pods.insert(
             pod.to_owned(),
             Pod {
@@ -80,7 +82,13 @@ impl Pool {
             .filter(|result| Some(result.rollout) != skipped)
             .map(|result| self.finish_trial(pod, result, now))
             .unwrap_or_default();
+        for TrialResult { rollout, outcome } in rejections {
+            if let Outcome::Failed(failure) = outcome {
+                events.extend(self.abort(rollout, Some(pod), &failure));
+            }
+        }
         events.extend(self.expire_pods());
+        events.extend(self.watch_canaries());
         events.extend(self.complete().unwrap_or_default());
         events.extend(self.start_trial(pod, now).unwrap_or_default());
         Ok(events)
@@ -100,6 +108,12 @@ impl Pool {
     #[must_use]
     pub fn waiting(&self, model: &str, now: UnixMillis) -> Option<Waiting> {
         let own = self.models.get(model)?.rollout.as_ref()?;
+        if let Some((pod, percent)) = own.canary() {
+            return Some(Waiting::Promotion(
+                pod.to_owned(),
+                if own.is_alone { 100 } else { percent },
+            ));
+        }
         let (running, rollout) = self.running()?;
         if rollout.id != own.id {
             return Some(Waiting::Queued(running.to_owned()));
@@ -108,7 +122,7 @@ impl Pool {
         Some(match (&self.turn, next) {
             _ if self.live_pods(now).next().is_none() => Waiting::NoPods,
             (Some(turn), _) => Waiting::Trial(turn.pod.clone()),
-            (None, Some(pod)) if rollout.is_rollback || self.can_lose(pod, |other| other.is_live(now)) => {
+            (None, Some(pod)) if rollout.is_rollback || self.can_test(rollout, pod, |other| other.is_live(now)) => {
                 Waiting::Report(pod.to_owned())
             }
             (None, Some(pod)) => Waiting::OnlyReadyPod(pod.to_owned()),
@@ -120,15 +134,16 @@ impl Pool {
         self.pods.values().filter(move |pod| pod.is_live(now))
     }
 
-    fn rollouts(&self) -> impl Iterator<Item = (&str, &Rollout)> {
+    pub(super) fn rollouts(&self) -> impl Iterator<Item = (&str, &Rollout)> {
         self.models
             .iter()
             .filter_map(|(model, deployment)| Some((model.as_str(), deployment.rollout.as_ref()?)))
     }
 
-    /// The oldest rollback or else the oldest rollout, with one of its models. The others are queued.
+    /// The oldest rollback or else the oldest rollout, with one of its models. The others are queued, or have a canary.
     fn running(&self) -> Option<(&str, &Rollout)> {
         self.rollouts()
+            .filter(|(_, rollout)| rollout.canary().is_none())
             .min_by_key(|(_, rollout)| (!rollout.is_rollback, rollout.started, rollout.id))
     }
 
@@ -150,8 +165,8 @@ impl Pool {
     }
 
     /// Whether a crash of `name` is acceptable: it takes no traffic, another pod can take it, or there is no other pod.
-    fn can_lose(&self, name: &str, is_current: impl Fn(&Pod) -> bool) -> bool {
-        self.pods.len() == 1
+    fn can_test(&self, rollout: &Rollout, name: &str, is_current: impl Fn(&Pod) -> bool) -> bool {
+        (self.pods.len() == 1 && rollout.policy.canary.is_none())
             || self.pods.get(name).is_some_and(|pod| !pod.report.ready)
             || self
                 .pods
@@ -202,10 +217,10 @@ impl Pool {
             Outcome::Passed => {
                 let events = self.members(result.rollout).filter_map(|(model, deployment)| {
                     let rollout = deployment.rollout.as_mut()?;
-                    rollout
-                        .passed
-                        .insert(pod.to_owned())
-                        .then(|| rollout.event(EventKind::PodPassed, model, Some(pod)))
+                    rollout.passed.insert(pod.to_owned()).then(|| Event {
+                        canary: rollout.policy.canary.map(CanaryChange::Share),
+                        ..rollout.event(EventKind::PodPassed, model, Some(pod))
+                    })
                 });
                 events.collect()
             }
@@ -268,7 +283,7 @@ impl Pool {
         let is_current = |other: &Pod| other.seen >= rollout.started && other.age_ms(now) < HEARTBEAT_MS;
         if self.turn.is_some()
             || !self.remaining(rollout).any(|name| name == pod)
-            || !(rollout.is_rollback || self.can_lose(pod, is_current))
+            || !(rollout.is_rollback || self.can_test(rollout, pod, is_current))
         {
             return None;
         }
@@ -309,6 +324,10 @@ impl fmt::Display for Waiting {
             ),
             Self::Trial(pod) => write!(formatter, "loading and checking on pod {pod}"),
             Self::OnlyReadyPod(pod) => write!(formatter, "pod {pod} is the only ready pod; waiting for a second one"),
+            Self::Promotion(pod, percent) => write!(
+                formatter,
+                "the canary on pod {pod} takes {percent} % of the calls; waiting for `quorate model promote` or `rollback`"
+            ),
             Self::Report(pod) => write!(formatter, "waiting for pod {pod}"),
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use quorate_api::inference::Outcomes;
 use serde::{Deserialize, Serialize};
 
 /// Triton's errors can include a whole stack trace, and reports are stored in the pool's row.
@@ -40,6 +41,56 @@ pub struct Report {
     pub highest: HighestVersions,
     /// Whether the syncer supports groups and [`Strategy::Recreate`].
     pub can_drain: bool,
+    /// Whether it supports a [`Policy`].
+    pub can_compare: bool,
+    /// The versions that passed their trial, and have failed since.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rejections: Vec<TrialResult>,
+    /// The calls of each model of which the pod is the canary.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub canaries: BTreeMap<String, CanaryCalls>,
+}
+
+/// The routed calls of a model since its canary was loaded.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CanaryCalls {
+    /// At the new version.
+    pub canary: Outcomes,
+    /// At the stable version.
+    pub stable: Outcomes,
+}
+
+/// How a rollout treats its new version.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Policy {
+    /// One pod takes the version and this percentage of the calls, until an operator promotes it.
+    pub canary: Option<u8>,
+    /// The version may fail calls that the previous one answers, or be slower.
+    pub accept_errors: bool,
+}
+
+/// A version that a pod is testing, or has passed, in a rollout that has not ended.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Watch {
+    /// The rollout's id.
+    pub rollout: u64,
+    /// The candidate version.
+    pub version: u64,
+    /// As the operator requested it.
+    pub policy: Policy,
+    /// An operator's rollback is undone only if its version cannot load.
+    pub is_rollback: bool,
+}
+
+impl Watch {
+    /// Whether clients' calls cannot end the rollout.
+    #[must_use]
+    pub const fn is_trusted(&self) -> bool {
+        self.is_rollback || self.policy.accept_errors
+    }
 }
 
 /// What a pod should serve.
@@ -53,6 +104,8 @@ pub struct Orders {
     pub trial: Option<Trial>,
     /// The models whose versions change only together, on a drained pod.
     pub exclusive: BTreeSet<String>,
+    /// The pod's candidates, by model.
+    pub watched: BTreeMap<String, Watch>,
     /// For the pod to store and report back.
     pub highest: HighestVersions,
 }
@@ -122,13 +175,13 @@ pub enum Cause {
     Load,
     /// A sample request failed or returned other values.
     Sample,
-    /// Clients' requests failed more often than with the previous version.
+    /// Clients' requests failed more often than with the previous version, or hung.
     ErrorRate,
     /// Another model stopped working, such as an ensemble or a BLS caller of this one.
     Dependent,
     /// Triton stopped answering.
     Crash,
-    /// The process of a Python model has died.
+    /// The process of a Python model has died, or the model is clearly worse than on other pods.
     Worker,
     /// The pod stopped reporting.
     PodLost,
@@ -186,7 +239,7 @@ impl fmt::Display for Failure {
             Cause::ErrorRate => "error rate rose",
             Cause::Dependent => "dependent model failed",
             Cause::Crash => "Triton went down",
-            Cause::Worker => "worker died",
+            Cause::Worker => "model failed",
             Cause::PodLost => "pod lost",
             Cause::Cancelled => "cancelled",
             Cause::Other => "failed",

@@ -5,12 +5,12 @@ use quorate_model::UnixMillis;
 use super::progress::{EXPIRY_MS, PODS_MAX};
 use super::{Cause, Failure, Outcome, Pool, Report, RolloutError, Trial, TrialResult, Waiting};
 
-struct Site {
-    pool: Pool,
-    now: UnixMillis,
+pub(super) struct Site {
+    pub(super) pool: Pool,
+    pub(super) now: UnixMillis,
 }
 
-fn ready() -> Report {
+pub(super) fn ready() -> Report {
     Report {
         triton_up: true,
         ready: true,
@@ -19,20 +19,26 @@ fn ready() -> Report {
     }
 }
 
-fn failed(cause: Cause) -> Outcome {
+pub(super) fn failed(cause: Cause) -> Outcome {
     Outcome::Failed(Failure::new(cause, ""))
 }
 
 impl Site {
-    /// Pods `a` and `b` serve version 1 of `m`, and version 2 has just been deployed.
-    fn new() -> Self {
+    /// Pods `a` and `b` serve version 1 of `m`.
+    pub(super) fn idle(report: &Report) -> Self {
         let mut site = Self {
             pool: Pool::default(),
             now: UnixMillis(1_000_000),
         };
         site.pool.models.entry("m".to_owned()).or_default().stable = Some(1);
-        site.send("a", ready());
-        site.send("b", ready());
+        site.send("a", report.clone());
+        site.send("b", report.clone());
+        site
+    }
+
+    /// The same, and version 2 has just been deployed.
+    fn new() -> Self {
+        let mut site = Self::idle(&ready());
         site.pool.deploy("m", 2, site.now).unwrap();
         site
     }
@@ -46,13 +52,13 @@ impl Site {
     }
 
     /// Takes one second.
-    fn send(&mut self, pod: &str, report: Report) -> Option<Trial> {
+    pub(super) fn send(&mut self, pod: &str, report: Report) -> Option<Trial> {
         self.pool.report(pod, report, self.now).unwrap();
         self.now.0 += 1000;
         self.pool.orders(pod).trial
     }
 
-    fn finish(&mut self, pod: &str, trial: &Trial, outcome: Outcome) -> Option<Trial> {
+    pub(super) fn finish(&mut self, pod: &str, trial: &Trial, outcome: Outcome) -> Option<Trial> {
         let trial = Some(TrialResult {
             rollout: trial.rollout,
             outcome,
@@ -60,11 +66,11 @@ impl Site {
         self.send(pod, Report { trial, ..ready() })
     }
 
-    fn ordered(&self) -> [u64; 2] {
+    pub(super) fn ordered(&self) -> [u64; 2] {
         ["a", "b"].map(|pod| self.pool.orders(pod).models["m"].unwrap())
     }
 
-    fn cause(&self) -> Option<Cause> {
+    pub(super) fn cause(&self) -> Option<Cause> {
         Some(self.pool.models["m"].failed.as_ref()?.failure.cause)
     }
 }

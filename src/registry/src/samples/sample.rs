@@ -9,13 +9,23 @@ use crate::triton::Tensor;
 /// Enough for the differences between CPU and GPU kernels in FP32.
 const DEFAULT_TOLERANCE: f64 = 0.001;
 
-/// A validated request and its expected outputs.
+/// One request, or the requests of one sequence.
 #[derive(Debug)]
 pub struct Sample {
-    /// Identifies the sample in messages.
+    pub(crate) requests: Vec<Request>,
+    pub(crate) is_sequence: bool,
+}
+
+/// A validated request and its expected outputs.
+#[derive(Debug)]
+pub(crate) struct Request {
+    /// Identifies the request in messages.
     pub(crate) label: String,
     pub(crate) inputs: Vec<Tensor>,
+    /// Of the first response.
     outputs: Vec<Output>,
+    /// The outputs of every response of a decoupled model.
+    responses: Option<Vec<Vec<Output>>>,
     tolerance: f64,
 }
 
@@ -23,9 +33,13 @@ pub struct Sample {
 #[serde(deny_unknown_fields)]
 struct Entry {
     name: Option<String>,
+    #[serde(default)]
     inputs: Vec<Input>,
     #[serde(default)]
     outputs: Vec<Output>,
+    responses: Option<Vec<Vec<Output>>>,
+    #[serde(default)]
+    steps: Vec<Self>,
     tolerance: Option<f64>,
 }
 
@@ -70,11 +84,38 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Sample>, String> {
 }
 
 impl Entry {
-    fn validate(self, number: usize) -> Result<Sample, String> {
-        let label = self
-            .name
-            .map_or_else(|| format!("sample {number}"), |name| format!("sample {name:?}"));
-        let tolerance = self.tolerance.unwrap_or(DEFAULT_TOLERANCE);
+    fn validate(mut self, number: usize) -> Result<Sample, String> {
+        let label = self.label("sample", number);
+        let steps = std::mem::take(&mut self.steps);
+        if steps.is_empty() {
+            return Ok(Sample {
+                requests: vec![self.into_request(label, DEFAULT_TOLERANCE)?],
+                is_sequence: false,
+            });
+        }
+        let has_request = !self.inputs.is_empty() || !self.outputs.is_empty() || self.responses.is_some();
+        if has_request || steps.iter().any(|step| !step.steps.is_empty()) {
+            return Err(format!(
+                "{label}: with `steps`, each step has the inputs and outputs, and no steps of its own"
+            ));
+        }
+        let requests = steps.into_iter().zip(1..).map(|(step, number)| {
+            let label = format!("{label}, {}", step.label("step", number));
+            step.into_request(label, self.tolerance.unwrap_or(DEFAULT_TOLERANCE))
+        });
+        Ok(Sample {
+            requests: requests.collect::<Result<_, _>>()?,
+            is_sequence: true,
+        })
+    }
+
+    fn label(&self, kind: &str, number: usize) -> String {
+        let name = self.name.as_ref();
+        name.map_or_else(|| format!("{kind} {number}"), |name| format!("{kind} {name:?}"))
+    }
+
+    fn into_request(self, label: String, tolerance: f64) -> Result<Request, String> {
+        let tolerance = self.tolerance.unwrap_or(tolerance);
         if tolerance < 0.0 {
             return Err(format!("{label}: tolerance is {tolerance}; the minimum is 0"));
         }
@@ -92,26 +133,62 @@ impl Entry {
                     .map_err(|problem| format!("{label}, input {:?}: {problem}", input.name))?,
             );
         }
-        for output in &self.outputs {
+        for output in self.outputs.iter().chain(self.responses.iter().flatten().flatten()) {
             output
                 .validate()
                 .map_err(|problem| format!("{label}, output {:?}: {problem}", output.name))?;
         }
-        Ok(Sample {
+        Ok(Request {
             label,
             inputs,
             outputs: self.outputs,
+            responses: self.responses,
             tolerance,
         })
     }
 }
 
 impl Sample {
-    /// Describes the first difference between a response and the expected outputs.
-    pub(crate) fn check(&self, response: &[Tensor]) -> Result<(), String> {
-        self.outputs.iter().try_for_each(|output| {
-            let result = output.check(response, self.tolerance);
-            result.map_err(|problem| format!("{}, output {:?}: {problem}", self.label, output.name))
+    /// One request, of which any result is accepted.
+    pub(crate) fn of_inputs(label: &str, inputs: Vec<Tensor>) -> Self {
+        let request = Request {
+            label: label.to_owned(),
+            inputs,
+            outputs: Vec::new(),
+            responses: None,
+            tolerance: DEFAULT_TOLERANCE,
+        };
+        Self {
+            requests: vec![request],
+            is_sequence: false,
+        }
+    }
+}
+
+impl Request {
+    /// Describes the first difference between the responses and the expected outputs.
+    pub(crate) fn check(&self, responses: &[Vec<Tensor>]) -> Result<(), String> {
+        let check = |label: &str, outputs: &[Output], response: &[Tensor]| {
+            outputs.iter().try_for_each(|output| {
+                let result = output.check(response, self.tolerance);
+                result.map_err(|problem| format!("{label}, output {:?}: {problem}", output.name))
+            })
+        };
+        // A decoupled model may end with an empty response.
+        let responses = Vec::from_iter(responses.iter().filter(|outputs| !outputs.is_empty()));
+        check(&self.label, &self.outputs, responses.first().map_or(&[], |first| first))?;
+        let Some(expected) = &self.responses else { return Ok(()) };
+        if responses.len() != expected.len() {
+            return Err(format!(
+                "{}: {} responses, expected {}",
+                self.label,
+                responses.len(),
+                expected.len()
+            ));
+        }
+        let mut pairs = expected.iter().zip(responses).zip(1..);
+        pairs.try_for_each(|((outputs, response), number)| {
+            check(&format!("{}, response {number}", self.label), outputs, response)
         })
     }
 }

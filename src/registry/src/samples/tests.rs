@@ -94,6 +94,41 @@ fn responses_are_compared_within_the_tolerance() {
         ("INT32", json!({"name": "X", "data": [0, 5001]}), false),
     ] {
         let echo = sample(&json!({"inputs": [input(datatype, &json!([[0, 5000]]))], "outputs": [output]})).unwrap();
-        assert_eq!(echo.check(&echo.inputs).is_ok(), passes, "{datatype} {output}");
+        let echo = &echo.requests[0];
+        assert_eq!(
+            echo.check(std::slice::from_ref(&echo.inputs)).is_ok(),
+            passes,
+            "{datatype} {output}"
+        );
     }
+}
+
+#[test]
+fn a_sample_can_list_the_steps_of_a_sequence_and_the_responses_of_a_decoupled_model() {
+    let (inputs, same) = (
+        json!([input("INT32", &json!([1, 2]))]),
+        json!([{"name": "X", "data": [1, 2]}]),
+    );
+    let sequence =
+        sample(&json!({"steps": [{"inputs": inputs}, {"inputs": inputs, "responses": [same, same]}]})).unwrap();
+    assert!(sequence.is_sequence);
+    let last = &sequence.requests[1];
+    let mut responses = vec![last.inputs.clone(), Vec::new()];
+    assert_eq!(
+        last.check(&responses).unwrap_err(),
+        "sample 1, step 2: 1 responses, expected 2"
+    );
+    responses.push(last.inputs.clone());
+    assert_eq!(last.check(&responses), Ok(()));
+    responses[2][0].bytes[0] = 9;
+    assert!(
+        last.check(&responses)
+            .unwrap_err()
+            .starts_with("sample 1, step 2, response 2, output")
+    );
+    assert!(
+        sample(&json!({"inputs": inputs, "steps": [{"inputs": inputs}]}))
+            .unwrap_err()
+            .contains("with `steps`")
+    );
 }

@@ -63,6 +63,9 @@ pub(super) async fn change(registry: &Registry, origin: Origin<'_>, model: &str,
         Action::Deploy { .. } | Action::DeployWith { .. } => {
             update.pool.deploy_together(&requested, strategy, update.now)?
         }
+        Action::DeployWithPolicy { policy, .. } => update
+            .pool
+            .deploy_with_policy(&requested, strategy, policy, update.now)?,
         _ if !update.pool.models.contains_key(model) => {
             let message = format!("model `{model}` was never deployed to pool `{}`", origin.pool);
             return Err(Error::new(
@@ -71,6 +74,7 @@ pub(super) async fn change(registry: &Registry, origin: Origin<'_>, model: &str,
                 "`quorate model status` shows the pools and their models",
             ));
         }
+        Action::Promote => update.pool.promote(model)?,
         Action::Rollback => update.pool.rollback(model, update.now)?,
         Action::Undeploy => update.pool.undeploy(model, update.now),
     };
@@ -86,12 +90,24 @@ pub(super) async fn change(registry: &Registry, origin: Origin<'_>, model: &str,
 fn requested(model: &str, action: &Action) -> Result<(Versions, Option<Strategy>)> {
     let (version, mut versions, strategy) = match action {
         Action::Deploy { version } => (*version, Versions::new(), None),
+        Action::DeployWithPolicy { policy, .. } if policy.canary.is_some_and(|it| !(1..100).contains(&it)) => {
+            return Err(Error::invalid(
+                "the share of the canary is invalid",
+                "use 1 to 99 percent",
+            ));
+        }
         Action::DeployWith {
             version,
             with,
             strategy,
+        }
+        | Action::DeployWithPolicy {
+            version,
+            with,
+            strategy,
+            ..
         } => (*version, with.clone(), *strategy),
-        Action::Rollback | Action::Undeploy => return Ok((Versions::new(), None)),
+        Action::Promote | Action::Rollback | Action::Undeploy => return Ok((Versions::new(), None)),
     };
     versions
         .keys()
@@ -110,7 +126,10 @@ fn accepted(action: &Action, events: &[Event], pool: &Pool, model: &str) -> Acce
     let mut started = Versions::from_iter(started.map(|event| (event.model.clone(), event.version)));
     let (target, with) = match (action, started.remove(model)) {
         (Action::Deploy { version }, _) => (Some(*version), started),
-        (Action::DeployWith { version, with, .. }, _) => (Some(*version), with.clone()),
+        (Action::DeployWith { version, with, .. } | Action::DeployWithPolicy { version, with, .. }, _) => {
+            (Some(*version), with.clone())
+        }
+        (Action::Promote, _) => (events.first().map(|event| event.version), started),
         (Action::Rollback, own) => (own.or_else(|| pool.models.get(model)?.stable), started),
         (Action::Undeploy, _) => (None, started),
     };

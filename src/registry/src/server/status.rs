@@ -5,7 +5,7 @@ use quorate_model::UnixMillis;
 use crate::Result;
 use crate::rollout::{Deployment, Pool};
 use crate::store::{self, Store, events, pools};
-use crate::wire::{DeploymentState, DeploymentView, Filter, PodView, Status, VersionView};
+use crate::wire::{CanaryView, DeploymentState, DeploymentView, Filter, PodView, Status, VersionView};
 
 const EVENTS_SHOWN: usize = 50;
 
@@ -49,6 +49,7 @@ pub(super) async fn read(store: &Store, filter: &Filter) -> Result<Status> {
                 rejected: deployment.rejected.clone(),
                 group: deployment.group.clone(),
                 strategy: deployment.strategy,
+                canary: canary(pool, model, deployment),
                 settled: pool.is_settled(model, now),
             });
         }
@@ -70,6 +71,16 @@ pub(super) async fn read(store: &Store, filter: &Filter) -> Result<Status> {
         }));
     }
     Ok(status)
+}
+
+fn canary(pool: &Pool, model: &str, deployment: &Deployment) -> Option<CanaryView> {
+    let (pod, percent) = deployment.rollout.as_ref()?.canary()?;
+    let calls = pool.pods.get(pod).and_then(|it| it.report.canaries.get(model));
+    Some(CanaryView {
+        pod: pod.to_owned(),
+        percent,
+        calls: calls.copied().unwrap_or_default(),
+    })
 }
 
 fn summarize(pool: &Pool, model: &str, deployment: &Deployment, now: UnixMillis) -> (DeploymentState, String) {

@@ -136,9 +136,9 @@ fn record_pools(status: &Status) {
             .is_some_and(|failed| failed.failure.cause != Cause::Cancelled);
         add(
             "quorate_registry_rollout_in_progress",
-            "Whether a rollout is running or queued.",
+            "Whether a rollout is running or queued. One whose canary waits for a promotion is neither.",
             &labels,
-            it.candidate.is_some(),
+            it.candidate.is_some() && it.canary.is_none(),
         );
         add(
             "quorate_registry_rollout_failed",

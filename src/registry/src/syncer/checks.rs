@@ -1,36 +1,36 @@
-//! The checks of a trial: the new versions' samples, and that no model on the pod works less well than before.
+//! The checks of a trial: that no model on the pod works less well than on its peers, or than before.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_api::inference::Counts;
+use quorate_api::inference::{Comparison, KnownError, Outcomes, Tolerance, compare};
 use tokio::time::{sleep, timeout};
 
 use super::context::Context;
 use super::observer::POLL_INTERVAL;
+use super::probe::{self, Parts};
 use super::state::{ModelVersion, State};
 use super::step::classify;
+use super::verdict;
 use crate::rollout::{Cause, Failure, Versions};
-use crate::samples::Sample;
 
-/// Fewer failed requests never end a rollout.
-const FAILURES_MIN: u64 = 3;
-/// The accepted rise of the error rate.
-const RATE_MARGIN: f64 = 0.01;
-/// Standard deviations allowed for chance. Generous, because the counters are tested after every poll.
-const DEVIATIONS: f64 = 4.0;
+/// A previous version without errors is taken to have answered at least this many calls.
+const CLEAN_CALLS_MIN: u64 = 100;
 /// Another model whose sample takes longer before the change is left out.
 const OTHER_SAMPLE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How much longer than `watch_s` a trial may wait for calls that settle a doubt.
+const EXTENSION_MAX: Duration = Duration::from_secs(60);
 
-/// Triton counts the requests of all clients, but only the routers see the errors that a Python model returns.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Source {
-    Triton,
-    Routers,
+/// One model's calls since it was loaded.
+#[derive(Debug, Clone, Copy, Default)]
+struct Counter {
+    routed: Comparison,
+    /// Triton counts the requests of all clients, but misses the errors that a Python model returns.
+    triton: Outcomes,
 }
 
-type Counters = BTreeMap<(String, Source), Counts>;
+type Counters = BTreeMap<String, Counter>;
 
 /// How the pod's models worked before a change.
 pub(super) struct Baseline {
@@ -41,32 +41,15 @@ pub(super) struct Baseline {
     counters: Counters,
 }
 
-pub(super) async fn samples(context: &Context, version: &ModelVersion) -> Result<Vec<Sample>, Failure> {
-    let version = version.clone();
-    context.disk(move |repository| repository.samples(&version)).await
-}
-
-pub(super) async fn run_samples(context: &Context, name: &str, samples: &[Sample]) -> Result<(), Failure> {
-    for sample in samples {
-        let response = context.triton.infer(name, sample.inputs.clone()).await;
-        let response = response.map_err(|error| {
-            Failure::new(
-                classify(Cause::Sample, &error).cause,
-                format!("{}: {error}", sample.label),
-            )
-        })?;
-        sample
-            .check(&response)
-            .map_err(|difference| Failure::new(Cause::Sample, difference))?;
-    }
-    Ok(())
-}
-
 impl Baseline {
-    pub(super) async fn take(context: &Context, candidates: Versions) -> Self {
+    /// The other models get their samples only if `checks_others`.
+    pub(super) async fn take(context: &Context, candidates: Versions, checks_others: bool) -> Self {
         let (counters, serving, mut answering) = (counters(context).await, context.read(State::serving), Vec::new());
-        for other in ModelVersion::all(serving.clone()).filter(|it| !candidates.contains_key(&it.model)) {
-            if timeout(OTHER_SAMPLE_TIMEOUT, answers(context, &other)).await == Ok(Ok(())) {
+        let others = ModelVersion::all(serving.clone());
+        for other in others.filter(|it| checks_others && !candidates.contains_key(&it.model)) {
+            if Parts::of(context, &other).await.is_some_and(|parts| parts.may_probe())
+                && timeout(OTHER_SAMPLE_TIMEOUT, answers(context, &other)).await == Ok(Ok(()))
+            {
                 answering.push(other);
             }
         }
@@ -80,14 +63,18 @@ impl Baseline {
 
     /// Takes the worse of each model's overall and latest error rate, so that one that has just begun to fail blocks no rollout.
     pub(super) async fn update(&mut self, context: &Context) {
-        for (key, overall) in counters(context).await {
-            let before = self.counters.entry(key).or_default();
-            let latest = since(*before, overall);
-            *before = if error_rate(latest) > error_rate(overall) {
+        let worse = |before: Outcomes, overall: Outcomes| {
+            let latest = overall.since(before);
+            if latest.error_rate() > overall.error_rate() {
                 latest
             } else {
                 overall
-            };
+            }
+        };
+        for (model, overall) in counters(context).await {
+            let before = self.counters.entry(model).or_default();
+            before.triton = worse(before.triton, overall.triton);
+            before.routed.own.all = worse(before.routed.own.all, overall.routed.own.all);
         }
     }
 
@@ -101,89 +88,126 @@ impl Baseline {
         Ok(())
     }
 
-    /// Watches the error rate of every model for `watch_s`.
+    /// Watches the calls of every model for `watch_s`, and longer while there is a doubt.
     pub(super) async fn watch(&self, context: &Context) -> Result<(), Failure> {
+        // The routers' last polls contain calls from before the load.
+        sleep(POLL_INTERVAL).await;
         let end = Clock.now().after(Duration::from_secs(context.config.watch_s));
         let mut start = counters(context).await;
         // These began at zero with the load.
-        start
-            .iter_mut()
-            .filter(|((model, _), _)| self.candidates.contains_key(model))
-            .for_each(|(_, it)| *it = Counts::default());
+        start.retain(|model, _| !self.candidates.contains_key(model));
         loop {
-            let mut failures = Vec::new();
-            for (key, counts) in counters(context).await {
-                let before = self.counters.get(&key).copied().unwrap_or_default();
-                let after = since(start.get(&key).copied().unwrap_or_default(), counts);
-                failures.extend(is_regression(before, after).then(|| self.regression(&key.0, before, after)));
+            let (mut calls, now) = (counters(context).await, Clock.now());
+            for (model, counter) in &mut calls {
+                let start = start.get(model).copied().unwrap_or_default();
+                (counter.routed, counter.triton) =
+                    (counter.routed.since(&start.routed), counter.triton.since(start.triton));
             }
-            // A failing model makes its callers fail too.
-            if let Some(failure) = failures.into_iter().min_by_key(|it| it.cause == Cause::Dependent) {
+            let worst = |tolerance| context.read(|state| self.worst(state, &calls, tolerance));
+            if let Some(failure) = worst(Some(Tolerance::VERSION)) {
                 return Err(failure);
             }
-            if Clock.now() >= end {
-                return Ok(());
+            if now >= end {
+                worst(Some(Tolerance::LAST_TEST)).map_or(Ok(()), Err)?;
+                if now.since(end) >= EXTENSION_MAX || worst(None).is_none() {
+                    return Ok(());
+                }
             }
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    fn regression(&self, model: &str, before: Counts, after: Counts) -> Failure {
-        let cause = if self.candidates.contains_key(model) {
-            Cause::ErrorRate
-        } else {
-            Cause::Dependent
-        };
-        let detail = format!(
-            "{} of {} requests to `{model}` failed, against {} of {} before; see Triton's log",
-            after.failed, after.total, before.failed, before.total
-        );
-        Failure::new(cause, detail)
+    /// The model that has become worse. Without a tolerance, a doubt is enough.
+    fn worst(&self, state: &State, calls: &Counters, tolerance: Option<Tolerance>) -> Option<Failure> {
+        let is_trusted = |model: &String| state.saved.watched.get(model).is_some_and(|it| it.is_trusted());
+        if self.candidates.keys().any(is_trusted) {
+            return None;
+        }
+        let failures = calls.iter().filter_map(|(model, after)| {
+            let is_candidate = self.candidates.contains_key(model);
+            let cause = if is_candidate {
+                Cause::ErrorRate
+            } else {
+                Cause::Dependent
+            };
+            let (now, before) = (Clock.now(), self.counters.get(model).copied().unwrap_or_default());
+            let patience = tolerance.map_or(Duration::ZERO, |_| verdict::PATIENCE);
+            let detail = if after.is_unrouted() || !state.routers.standings(model, now).any(|it| it.has_peer) {
+                against_previous(model, before, after)
+            } else {
+                verdict::against_peers(model, &after.routed, tolerance.unwrap_or(Tolerance::DOUBT))
+            };
+            let detail = detail.or_else(|| verdict::ejection(state, model, patience, now).filter(|_| is_candidate));
+            detail.map(|detail| Failure::new(cause, detail))
+        });
+        // A failing model makes its callers fail too.
+        failures.min_by_key(|it| it.cause == Cause::Dependent)
     }
+}
+
+impl Counter {
+    /// Whether the model's clients, if it has any, bypass the route.
+    fn is_unrouted(&self) -> bool {
+        self.routed == Comparison::default()
+    }
+}
+
+/// Compares with the old version, so that clients that always send some bad requests do not block every rollout.
+fn against_previous(model: &str, before: Counter, after: &Counter) -> Option<String> {
+    let (before, after) = if after.is_unrouted() {
+        (before.triton, after.triton)
+    } else {
+        (before.routed.own.all, after.routed.own.all)
+    };
+    let calls = if before.failed == 0 {
+        before.calls.max(CLEAN_CALLS_MIN)
+    } else {
+        before.calls
+    };
+    // The load may differ from what it was, so latency is not compared.
+    let previous = Outcomes {
+        calls,
+        failed: before.failed,
+        ..Outcomes::default()
+    };
+    compare(
+        Outcomes {
+            duration_us: 0,
+            ..after
+        },
+        previous,
+        Tolerance::VERSION,
+    )?;
+    Some(format!(
+        "{} of {} requests to `{model}` failed, against {} of {} before; see Triton's log",
+        after.failed, after.calls, before.failed, before.calls
+    ))
 }
 
 /// Sends a model's first sample, if it has one. Its expected values do not apply, because they depend on the models that it calls.
 async fn answers(context: &Context, version: &ModelVersion) -> Result<(), Failure> {
-    let Some(sample) = samples(context, version).await?.into_iter().next() else {
+    let Some(sample) = probe::samples(context, version).await?.into_iter().next() else {
         return Ok(());
     };
-    let response = context.triton.infer(&version.model, sample.inputs).await;
-    response.map(drop).map_err(|error| {
-        Failure::new(
+    match probe::send(context, &version.model, &sample).await {
+        Err((label, error)) if error.known() != Some(KnownError::Overloaded) => Err(Failure::new(
             classify(Cause::Dependent, &error).cause,
-            format!("model `{}`, {}: {error}", version.model, sample.label),
-        )
-    })
+            format!("model `{}`, {label}: {error}", version.model),
+        )),
+        Ok(_) | Err(_) => Ok(()),
+    }
 }
 
 /// Triton's are missing if it is down, which the observer reports, or has just unloaded a model.
 async fn counters(context: &Context) -> Counters {
-    let triton = context.triton.statistics().await.unwrap_or_default();
-    let routers = context.read(|state| state.routers.calls.clone());
-    let triton = triton
-        .into_iter()
-        .map(|(model, it)| ((model, Source::Triton), it.requests));
-    triton
-        .chain(routers.into_iter().map(|(model, it)| ((model, Source::Routers), it)))
-        .collect()
-}
-
-const fn since(earlier: Counts, later: Counts) -> Counts {
-    Counts {
-        total: later.total.saturating_sub(earlier.total),
-        failed: later.failed.saturating_sub(earlier.failed),
+    let mut counters = Counters::new();
+    for (model, statistics) in context.triton.statistics().await.unwrap_or_default() {
+        counters.entry(model).or_default().triton = statistics.requests;
     }
-}
-
-fn error_rate(counts: Counts) -> f64 {
-    counts.failed as f64 / counts.total.max(1) as f64
-}
-
-/// Compares with the old version, so that clients that always send some bad requests do not block every rollout.
-fn is_regression(baseline: Counts, counts: Counts) -> bool {
-    let rate = (error_rate(baseline) + RATE_MARGIN).min(1.0);
-    let expected = counts.total as f64 * rate;
-    counts.failed >= FAILURES_MIN && counts.failed as f64 > expected + DEVIATIONS * (expected * (1.0 - rate)).sqrt()
+    for (model, routed) in context.read(|state| state.routers.calls.clone()) {
+        counters.entry(model).or_default().routed = routed;
+    }
+    counters
 }
 
 #[cfg(test)]
@@ -192,7 +216,14 @@ mod tests {
 
     #[test]
     fn only_a_clear_rise_of_the_error_rate_is_a_regression() {
-        let counts = |(failed, total)| Counts { total, failed };
+        let counts = |(failed, calls)| Counter {
+            triton: Outcomes {
+                calls,
+                failed,
+                ..Outcomes::default()
+            },
+            ..Counter::default()
+        };
         for (before, after, expected) in [
             ((0, 0), (0, 0), false),
             ((0, 0), (2, 2), false),
@@ -203,11 +234,8 @@ mod tests {
             ((300, 1000), (60, 100), true),
             ((1000, 1000), (100, 100), false),
         ] {
-            assert_eq!(
-                is_regression(counts(before), counts(after)),
-                expected,
-                "{before:?} {after:?}"
-            );
+            let regression = against_previous("m", counts(before), &counts(after));
+            assert_eq!(regression.is_some(), expected, "{before:?} {after:?}");
         }
     }
 }

@@ -53,6 +53,9 @@ pub struct Config {
     /// A download is refused if it would leave less of the disk free.
     #[serde(default)]
     pub min_free_percent: u8,
+    /// Whether the syncer ends a Triton that a reload has not repaired. Turn it off if nothing would start Triton again.
+    #[serde(default = "restart_triton")]
+    pub restart_triton: bool,
 }
 
 impl Config {
@@ -104,6 +107,10 @@ fn triton() -> String {
 
 fn listen() -> SocketAddr {
     (Ipv4Addr::UNSPECIFIED, 8003).into()
+}
+
+const fn restart_triton() -> bool {
+    true
 }
 
 const fn watch_s() -> u64 {

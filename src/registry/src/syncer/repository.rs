@@ -18,6 +18,7 @@ use tracing::warn;
 
 use super::links::{PYTHON_CACHE, mirror, names, optional, remove};
 use super::state::{ModelVersion, Saved, State};
+use crate::layout::implied_backend;
 use crate::manifest::{CONFIG_FILE, Manifest, SAMPLES_FILE, VERSION_DIR, is_version};
 use crate::pbtxt;
 use crate::samples::{self, Sample};
@@ -108,7 +109,11 @@ impl Repository {
     /// Makes the next load of `name` load `version`. The directory of the version in service stays in place.
     pub(super) fn stage(&self, name: &str, version: &ModelVersion) -> io::Result<()> {
         let (directory, files) = (self.root.join(name), self.path(version).join(FILES));
-        let config = pin_config(&self.config(version)?, name, version.version).map_err(io::Error::other)?;
+        let mut config = pin_config(&self.config(version)?, name, version.version).map_err(io::Error::other)?;
+        // Triton would infer the backend from the first version directory, which may be the old one.
+        if let Some(backend) = implied_backend(&config, &names(&files.join(VERSION_DIR))?) {
+            config = format!("{config}backend: \"{backend}\"\n");
+        }
         let entries = names(&files)?;
         fs::create_dir_all(&directory)?;
         mirror(&files.join(VERSION_DIR), &directory.join(version.version.to_string()))?;
@@ -126,6 +131,14 @@ impl Repository {
             return Ok(());
         }
         replace(&path, config.as_bytes(), Options::DEFAULT.unsynced())
+    }
+
+    /// Writes a Python model of the syncer's own.
+    pub(super) fn stage_program(&self, name: &str, config: &str, program: &str) -> io::Result<()> {
+        let directory = self.root.join(name);
+        fs::create_dir_all(directory.join(VERSION_DIR))?;
+        fs::write(directory.join(VERSION_DIR).join("model.py"), program)?;
+        fs::write(directory.join(CONFIG_FILE), config)
     }
 
     /// Makes the next load start the version's instances again. Triton skips a version whose directory has not changed.
@@ -217,7 +230,7 @@ mod tests {
         assert_eq!(["7/model.py", "8/model.py", "labels.txt"].map(read), ["7", "8", "8"]);
         assert_eq!(
             read(CONFIG_FILE),
-            " input {name: 'i'}  # end\nname: \"m\"\nversion_policy { specific { versions: 8 } }\n"
+            " input {name: 'i'}  # end\nname: \"m\"\nversion_policy { specific { versions: 8 } }\nbackend: \"python\"\n"
         );
 
         let kept = BTreeSet::from([new]);

@@ -12,15 +12,20 @@ use quorate_api::clock::Clock;
 use quorate_api::inference::{POLL_PATH, RoutePoll, SyncerStatus};
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, watch};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use super::context::Context;
 use super::repository::Repository;
-use super::{Config, downloader, loader, observer, reporter, watchdog};
+use super::state::State;
+use super::{Config, downloader, loader, observer, repair, reporter, verdict, watchdog};
 use crate::manifest::check_name;
 use crate::triton::Triton;
 use crate::{Error, ErrorCode, Result};
+
+/// Routers poll four times a second.
+const STOP_NOTICE: Duration = Duration::from_secs(1);
 
 /// Runs a syncer until `stop` is cancelled. Stopping it at any point leaves Triton serving.
 ///
@@ -53,15 +58,24 @@ pub fn run(config: Config, stop: CancellationToken) -> LocalBoxFuture<'static, R
                 Box::pin(downloader::run(&context)),
                 Box::pin(loader::run(&context)),
                 Box::pin(watchdog::run(&context)),
+                Box::pin(repair::run(&context)),
+                Box::pin(verdict::run(&context)),
             );
         });
         tokio::select! {
             result = axum::serve(listener, probes).into_future() => result.map_err(cannot_listen)?,
             () = loops => {}
-            () = stop.cancelled() => {}
+            () = announce_stop(&context, &stop) => {}
         }
         Ok(())
     })
+}
+
+/// A pod's containers are stopped together. Routers that know of it beforehand send Triton no call that it would refuse.
+async fn announce_stop(context: &Context, stop: &CancellationToken) {
+    stop.cancelled().await;
+    context.update(|state| state.is_stopping = true);
+    sleep(STOP_NOTICE).await;
 }
 
 fn open(config: Config) -> Result<Context> {
@@ -101,21 +115,12 @@ async fn answer_router(context: extract::State<Arc<Context>>, Json(poll): Json<R
         let serving = state.serving();
         state.routers.receive(poll, &serving, Clock.now());
     });
-    Json(context.read(|state| {
-        SyncerStatus {
-            pod: context.pod.clone(),
-            pool: context.config.pool.clone(),
-            ready: state.readiness().is_ok(),
-            models: state
-                .ordered()
-                .map(|it| (it.model.clone(), state.version_served(&it.model)))
-                .collect(),
-            broken: state.broken.clone(),
-            drain: state.routers.drain.clone(),
-            registry: context.config.registry.first().cloned().unwrap_or_default(),
-            registry_up: state.is_connected,
-        }
-    }))
+    Json(SyncerStatus {
+        pod: context.pod.clone(),
+        pool: context.config.pool.clone(),
+        registry: context.config.registry.first().cloned().unwrap_or_default(),
+        ..context.read(State::status)
+    })
 }
 
 async fn readiness(context: extract::State<Arc<Context>>) -> (StatusCode, String) {

@@ -1,20 +1,22 @@
 //! What the syncer knows. No IO and no clock.
 
 mod next;
+mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::Moment;
+use quorate_api::inference::SampleChecks;
+use quorate_model::{Moment, UnixMillis};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::next::Action;
 use super::routers::Routers;
-use crate::rollout::{Cause, Failure, HighestVersions, Orders, Outcome, Report, Trial, TrialResult, Versions};
+use crate::rollout::{CanaryCalls, Cause, Failure, HighestVersions, Orders, Outcome, Trial, Versions, Watch};
 use crate::triton::Index;
 
 /// Starts the temporary name of a version under test. No model's name starts with an underscore.
-const CANDIDATE_PREFIX: &str = "_candidate_";
+pub(super) const CANDIDATE_PREFIX: &str = "_candidate_";
 /// The current version and the previous one.
 const VERSIONS_KEPT: usize = 2;
 const RETRY_MIN: Duration = Duration::from_secs(1);
@@ -39,6 +41,12 @@ pub(crate) struct Saved {
     exclusive: BTreeSet<String>,
     attempt: Option<Attempt>,
     highest: HighestVersions,
+    /// As in the last orders.
+    pub(super) watched: BTreeMap<String, Watch>,
+    /// Why a version failed after its trial, by rollout.
+    pub(super) rejections: BTreeMap<u64, Failure>,
+    /// When the syncer last had Triton restarted.
+    pub(super) restarted: Option<UnixMillis>,
 }
 
 /// The pod's latest trial.
@@ -66,11 +74,18 @@ pub(crate) struct State {
     pub(crate) stored: BTreeSet<ModelVersion>,
     /// The last report was answered. Otherwise the pod's turn may have expired.
     pub(crate) is_connected: bool,
-    /// The loaded models that have a dead worker.
+    /// The loaded models that must be reloaded.
     pub(crate) broken: BTreeSet<String>,
     /// The actions that the loader is running.
     pub(crate) running: Vec<Action>,
     pub(crate) routers: Routers,
+    /// The results of samples outside trials.
+    pub(super) samples: SampleChecks,
+    /// How often each model was reloaded to repair it.
+    pub(super) reloads: BTreeMap<String, u64>,
+    /// A recent copy of the calls of each canary, so that the report does not change with every poll.
+    pub(super) canaries: BTreeMap<String, CanaryCalls>,
+    pub(super) is_stopping: bool,
     /// `None` while Triton is down.
     index: Option<Index>,
     retries: BTreeMap<ModelVersion, Retry>,
@@ -105,6 +120,9 @@ impl State {
         self.saved.exclusive.retain(|model| !orders.models.contains_key(model));
         self.saved.exclusive.extend(orders.exclusive);
         self.saved.models.extend(orders.models);
+        let is_watched = |rollout: &u64| orders.watched.values().any(|it| it.rollout == *rollout);
+        self.saved.rejections.retain(|rollout, _| is_watched(rollout));
+        self.saved.watched = orders.watched;
         let is_ordered = orders.trial.as_ref().is_some_and(|trial| !trial.cancelled);
         if let Some(trial) = orders.trial
             && self.attempt_of(trial.rollout).is_none()
@@ -135,6 +153,8 @@ impl State {
         let is_unchanged = |model: &String| serving.contains_key(model) && serving.get(model) == before.get(model);
         self.broken.retain(is_unchanged);
         self.routers.calls.retain(|model, _| is_unchanged(model));
+        self.samples.failed.retain(|model, _| is_unchanged(model));
+        self.samples.passed.retain(|model, _| is_unchanged(model));
         // The registry ignores this once the rollout is over. Until then it keeps the version from further pods.
         if let Some(attempt) = &mut self.saved.attempt
             && attempt.outcome == Some(Outcome::Passed)
@@ -176,6 +196,19 @@ impl State {
                 at: now.after(delay),
             },
         );
+    }
+
+    /// Ends the reload of a model, whether or not it has succeeded.
+    pub(super) fn reloaded(&mut self, model: &str) {
+        if self.broken.remove(model) {
+            *self.reloads.entry(model.to_owned()).or_default() += 1;
+            self.routers.forget_standings(model);
+        }
+    }
+
+    /// Whether the reload of a model has failed, and the loader has no other way.
+    pub(super) fn cannot_reload(&self, version: &ModelVersion) -> bool {
+        self.retries.contains_key(version) && !self.saved.exclusive.contains(&version.model)
     }
 
     pub(crate) fn start_trial(&mut self, rollout: u64) {
@@ -276,40 +309,6 @@ impl State {
             let detail = format!("Triton unloaded `{model}`; keep the inputs and outputs that this ensemble uses, or deploy both together");
             Err(Failure::new(Cause::Dependent, detail))
         })
-    }
-
-    pub(crate) fn report(&self) -> Report {
-        let errors = self.ordered().filter_map(|ordered| {
-            let dead = || {
-                self.broken
-                    .contains(&ordered.model)
-                    .then(|| Failure::new(Cause::Worker, "reloading the model"))
-            };
-            let failure = self
-                .retries
-                .get(&ordered)
-                .map(|retry| retry.failure.clone())
-                .or_else(dead)?;
-            Some((ordered.model, failure))
-        });
-        Report {
-            triton_up: self.index.is_some(),
-            ready: self.readiness().is_ok(),
-            serving: self
-                .serving()
-                .into_iter()
-                .filter(|(model, _)| !self.broken.contains(model))
-                .collect(),
-            can_drain: true,
-            errors: errors.collect(),
-            highest: self.saved.highest.clone(),
-            trial: self.saved.attempt.as_ref().and_then(|attempt| {
-                Some(TrialResult {
-                    rollout: attempt.trial.rollout,
-                    outcome: attempt.outcome.clone()?,
-                })
-            }),
-        }
     }
 
     /// The ordered version, or a candidate that has passed while the registry does not know that yet.

@@ -123,7 +123,7 @@ impl<'a> Step<'a> {
             let detail = "Triton serves another version; its --model-repository must be the syncer's `directory`";
             return Err(Failure::new(Cause::Load, detail));
         }
-        context.update(|state| state.broken.retain(|model| model != name));
+        context.update(|state| state.reloaded(name));
         info!(model = name, version = wanted.version, "loaded");
         Ok(())
     }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use tracing::{info, warn};
 
-use super::checks::{self, Baseline};
+use super::checks::Baseline;
 use super::context::Context;
 use super::drain::Drained;
-use super::observer;
 use super::state::{ModelVersion, State};
 use super::step::{Step, UNLOAD_TIMEOUT, classify};
-use crate::rollout::{Cause, Failure, Outcome, Strategy, Trial};
+use super::{observer, probe};
+use crate::rollout::{Cause, Failure, Outcome, Strategy, Trial, Watch};
 use crate::samples::Sample;
 
 pub(super) async fn run(context: &Context, trial: &Trial) {
@@ -38,13 +38,22 @@ pub(super) async fn run(context: &Context, trial: &Trial) {
 
 async fn steps(step: Step<'_>, trial: &Trial) -> Result<(), Failure> {
     let (context, candidates) = (step.context, Vec::from_iter(ModelVersion::all(trial.versions())));
-    let mut baseline = step.wait(Baseline::take(context, trial.versions())).await?;
+    let watch = watch_of(context, trial);
+    let mut baseline = step
+        .wait(Baseline::take(context, trial.versions(), !watch.is_trusted()))
+        .await?;
+    let observe = async |baseline: &Baseline| {
+        if watch.is_rollback {
+            return Ok(());
+        }
+        step.wait(baseline.watch(context)).await?
+    };
     if let ([only], Strategy::Overlap) = (candidates.as_slice(), trial.strategy) {
-        rehearse(step, trial, only, &checks::samples(context, only).await?).await?;
+        rehearse(step, trial, only, &samples(context, trial, only).await?).await?;
         baseline.update(context).await;
         step.serve(only).await?;
         step.wait(baseline.check_others(context)).await??;
-        return step.wait(baseline.watch(context)).await?;
+        return observe(&baseline).await;
     }
     for candidate in &candidates {
         step.verify(candidate).await?;
@@ -62,7 +71,19 @@ async fn steps(step: Step<'_>, trial: &Trial) -> Result<(), Failure> {
         return Err(failure);
     }
     drop(drained);
-    step.wait(baseline.watch(context)).await?
+    observe(&baseline).await
+}
+
+fn watch_of(context: &Context, trial: &Trial) -> Watch {
+    context.read(|state| state.saved.watched.get(&trial.model).copied().unwrap_or_default())
+}
+
+/// An operator's rollback only has to load.
+async fn samples(context: &Context, trial: &Trial, version: &ModelVersion) -> Result<Vec<Sample>, Failure> {
+    if watch_of(context, trial).is_rollback {
+        return Ok(Vec::new());
+    }
+    probe::samples(context, version).await
 }
 
 /// The samples of a group run under the models' own names, because its members may call each other.
@@ -84,10 +105,8 @@ async fn replace(
         step.load(&candidate.model, candidate).await?;
     }
     for candidate in candidates {
-        let samples = checks::samples(context, candidate).await?;
-        let result = step
-            .wait(checks::run_samples(context, &candidate.model, &samples))
-            .await?;
+        let samples = samples(context, trial, candidate).await?;
+        let result = step.wait(probe::check(context, &candidate.model, &samples)).await?;
         result.map_err(|it| Failure::new(it.cause, format!("model `{}`, {}", candidate.model, it.detail)))?;
     }
     step.wait(baseline.check_others(context)).await?
@@ -109,7 +128,7 @@ async fn rehearse(step: Step<'_>, trial: &Trial, version: &ModelVersion, samples
                 && !context.read(|state| state.is_changing(&name)) => {}
         result => result?,
     }
-    step.wait(checks::run_samples(context, &name, samples)).await??;
+    step.wait(probe::check(context, &name, samples)).await??;
     // Its memory must be free before the version is loaded again.
     if step.remove(&name, UNLOAD_TIMEOUT).await? {
         return Ok(());

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use http::uri::PathAndQuery;
 use prost::Message;
-use quorate_api::inference::Counts;
+use quorate_api::inference::{KnownError, Outcomes};
 use tokio::time::timeout;
 use tonic::client::Grpc;
 use tonic::transport::{Channel, Endpoint};
@@ -15,15 +15,13 @@ use tonic_prost::ProstCodec;
 
 use super::index::{Index, summarize};
 use super::messages::{
-    Empty, InferParameter, InferTensor, ModelInferRequest, ModelInferResponse, ModelMetadataRequest,
-    ModelMetadataResponse, ModelStatisticsResponse, ModelStreamInferResponse, RepositoryIndexResponse,
-    RepositoryModelRequest,
+    Empty, InferParameter, InferTensor, ModelInferRequest, ModelMetadataRequest, ModelMetadataResponse,
+    ModelStatisticsResponse, ModelStreamInferResponse, RepositoryIndexResponse, RepositoryModelRequest,
 };
 
 const INDEX: &str = "/inference.GRPCInferenceService/RepositoryIndex";
 const LOAD: &str = "/inference.GRPCInferenceService/RepositoryModelLoad";
 const UNLOAD: &str = "/inference.GRPCInferenceService/RepositoryModelUnload";
-const INFER: &str = "/inference.GRPCInferenceService/ModelInfer";
 const STREAM: &str = "/inference.GRPCInferenceService/ModelStreamInfer";
 const METADATA: &str = "/inference.GRPCInferenceService/ModelMetadata";
 const STATISTICS: &str = "/inference.GRPCInferenceService/ModelStatistics";
@@ -60,10 +58,18 @@ pub(crate) struct Tensor {
     pub(crate) bytes: Vec<u8>,
 }
 
+/// The place of a request in a sequence.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SequenceStep {
+    pub(crate) id: i64,
+    pub(crate) starts: bool,
+    pub(crate) ends: bool,
+}
+
 /// Inference requests since a version was loaded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Statistics {
-    pub(crate) requests: Counts,
+    pub(crate) requests: Outcomes,
     /// The total duration of the failed ones.
     pub(crate) failed_for: Duration,
     /// The batches that the model has run.
@@ -100,59 +106,47 @@ impl Triton {
         self.call(UNLOAD, request, CALL_TIMEOUT).await.map(|Empty {}| ())
     }
 
-    /// Returns all outputs. A first inference can take as long as a load, because some backends compile then.
-    pub(crate) async fn infer(&self, model: &str, inputs: Vec<Tensor>) -> Result<Vec<Tensor>, TritonError> {
-        let response: ModelInferResponse = self
-            .call(INFER, infer_request(model, inputs), self.load_timeout)
-            .await?;
-        let outputs = response.outputs.into_iter().zip(response.raw_output_contents);
-        Ok(outputs
-            .map(|(output, bytes)| Tensor {
-                name: output.name,
-                datatype: output.datatype,
-                shape: output.shape,
-                bytes,
-            })
-            .collect())
+    /// Sends one request on a stream, which every kind of model accepts, and returns the outputs of each response. A
+    /// first inference can take as long as a load, because some backends compile then.
+    pub(crate) async fn infer(
+        &self,
+        model: &str,
+        inputs: &[Tensor],
+        step: Option<SequenceStep>,
+    ) -> Result<Vec<Vec<Tensor>>, TritonError> {
+        let request = Request::new(infer_request(model, inputs, step));
+        let codec = ProstCodec::<ModelInferRequest, ModelStreamInferResponse>::default();
+        let call = Box::pin(async {
+            let (mut client, path) = (self.client().await?, PathAndQuery::from_static(STREAM));
+            let mut stream = client.server_streaming(request, path, codec).await?.into_inner();
+            let (mut responses, mut bytes) = (Vec::new(), 0);
+            while let Some(message) = stream.message().await? {
+                bytes += message.encoded_len() + size_of::<Tensor>();
+                if bytes > RESPONSE_BYTES_MAX {
+                    return Err(Status::out_of_range(format!(
+                        "the responses exceed {RESPONSE_BYTES_MAX} bytes"
+                    )));
+                } else if !message.error_message.is_empty() {
+                    return Err(Status::unknown(message.error_message));
+                }
+                let response = message.infer_response.unwrap_or_default();
+                let outputs = response.outputs.into_iter().zip(response.raw_output_contents);
+                responses.push(Vec::from_iter(outputs.map(|(output, bytes)| Tensor::of(output, bytes))));
+            }
+            Ok(responses)
+        });
+        within(self.load_timeout, call).await
     }
 
     /// The inputs of a loaded model, without content. A variable dimension is -1.
     pub(crate) async fn inputs(&self, model: &str) -> Result<Vec<Tensor>, TritonError> {
         let request = ModelMetadataRequest { name: model.to_owned() };
         let response: ModelMetadataResponse = self.call(METADATA, request, CALL_TIMEOUT).await?;
-        let inputs = response
+        Ok(response
             .inputs
             .into_iter()
-            .map(|InferTensor { name, datatype, shape }| Tensor {
-                name,
-                datatype,
-                shape,
-                bytes: Vec::new(),
-            });
-        Ok(inputs.collect())
-    }
-
-    /// Sends a sequence of one step on a stream, which every kind of model accepts. Returns Triton's error, which is empty on success.
-    pub(crate) async fn probe(&self, model: &str, inputs: Vec<Tensor>, sequence: i64) -> Option<String> {
-        let flag = || InferParameter {
-            bool_param: Some(true),
-            int64_param: None,
-        };
-        let id = InferParameter {
-            bool_param: None,
-            int64_param: Some(sequence),
-        };
-        let parameters = [
-            ("sequence_id", id),
-            ("sequence_start", flag()),
-            ("sequence_end", flag()),
-        ];
-        let request = ModelInferRequest {
-            parameters: parameters.map(|(key, value)| (key.to_owned(), value)).into(),
-            ..infer_request(model, inputs)
-        };
-        let response: ModelStreamInferResponse = self.call(STREAM, request, self.load_timeout).await.ok()?;
-        Some(response.error_message)
+            .map(|input| Tensor::of(input, Vec::new()))
+            .collect())
     }
 
     /// The counters of every loaded model.
@@ -161,9 +155,10 @@ impl Triton {
         let models = response.model_stats.into_iter().map(|model| {
             let stats = model.inference_stats.unwrap_or_default();
             let (failed, succeeded) = (stats.fail.unwrap_or_default(), stats.success.unwrap_or_default());
-            let requests = Counts {
-                total: failed.count + succeeded.count,
+            let requests = Outcomes {
+                calls: failed.count + succeeded.count,
                 failed: failed.count,
+                ..Outcomes::default()
             };
             (
                 model.name,
@@ -182,28 +177,73 @@ impl Triton {
         Q: Message + 'static,
         R: Message + Default + 'static,
     {
-        let mut client = Grpc::new(self.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX);
         let (path, codec) = (PathAndQuery::from_static(method), ProstCodec::<Q, R>::default());
-        let call = Box::pin(async {
-            client.ready().await.map_err(|error| Status::from_error(error.into()))?;
-            client.unary(Request::new(request), path, codec).await
-        });
-        match timeout(limit, call).await {
-            Ok(Ok(response)) => Ok(response.into_inner()),
-            // A model can return any status code, but only a status made by the transport has a source.
-            Ok(Err(status)) if status.source().is_some() => Err(TritonError::Connection(status.message().to_owned())),
-            Ok(Err(status)) => Err(TritonError::Refused(status.message().to_owned())),
-            Err(_) => Err(TritonError::Timeout(limit)),
+        let call = Box::pin(async { self.client().await?.unary(Request::new(request), path, codec).await });
+        Ok(within(limit, call).await?.into_inner())
+    }
+
+    async fn client(&self) -> Result<Grpc<Channel>, Status> {
+        let mut client = Grpc::new(self.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX);
+        client.ready().await.map_err(|error| Status::from_error(error.into()))?;
+        Ok(client)
+    }
+}
+
+impl TritonError {
+    /// Which of Triton's own errors it is.
+    pub(crate) fn known(&self) -> Option<KnownError> {
+        match self {
+            Self::Refused(message) => KnownError::of(message),
+            Self::Connection(_) | Self::Timeout(_) => None,
         }
     }
 }
 
-fn infer_request(model: &str, inputs: Vec<Tensor>) -> ModelInferRequest {
+impl Tensor {
+    fn of(InferTensor { name, datatype, shape }: InferTensor, bytes: Vec<u8>) -> Self {
+        Self {
+            name,
+            datatype,
+            shape,
+            bytes,
+        }
+    }
+}
+
+async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, Status>>) -> Result<T, TritonError> {
+    match timeout(limit, call).await {
+        Ok(Ok(response)) => Ok(response),
+        // A model can return any status code, but only a status made by the transport has a source.
+        Ok(Err(status)) if status.source().is_some() => Err(TritonError::Connection(status.message().to_owned())),
+        Ok(Err(status)) => Err(TritonError::Refused(status.message().to_owned())),
+        Err(_) => Err(TritonError::Timeout(limit)),
+    }
+}
+
+fn infer_request(model: &str, inputs: &[Tensor], step: Option<SequenceStep>) -> ModelInferRequest {
     let mut request = ModelInferRequest {
         model_name: model.to_owned(),
         ..Default::default()
     };
-    for input in inputs {
+    if let Some(step) = step {
+        let parameters = [
+            ("sequence_id", None, Some(step.id)),
+            ("sequence_start", Some(step.starts), None),
+            ("sequence_end", Some(step.ends), None),
+        ];
+        request.parameters = parameters
+            .map(|(key, bool_param, int64_param)| {
+                (
+                    key.to_owned(),
+                    InferParameter {
+                        bool_param,
+                        int64_param,
+                    },
+                )
+            })
+            .into();
+    }
+    for input in inputs.iter().cloned() {
         request.inputs.push(InferTensor {
             name: input.name,
             datatype: input.datatype,

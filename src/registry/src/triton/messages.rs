@@ -72,6 +72,8 @@ pub(super) struct InferParameter {
 pub(super) struct ModelStreamInferResponse {
     #[prost(string, tag = "1")]
     pub(super) error_message: String,
+    #[prost(message, optional, tag = "2")]
+    pub(super) infer_response: Option<ModelInferResponse>,
 }
 
 #[derive(Message)]

@@ -4,7 +4,7 @@ mod client;
 mod index;
 mod messages;
 
-pub(crate) use client::{Statistics, Tensor, Triton, TritonError};
+pub(crate) use client::{SequenceStep, Statistics, Tensor, Triton, TritonError};
 pub(crate) use index::Index;
 #[cfg(test)]
 pub(crate) use index::ModelState;

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use flate2::read::{GzDecoder, ZlibDecoder};
 use http::header::CONTENT_ENCODING;
 use http::{HeaderMap, HeaderValue};
+use memchr::memmem;
 use percent_encoding::percent_decode_str;
-use serde::Deserialize;
 use serde_json::Value;
 use twox_hash::XxHash3_128;
 
+use crate::json;
 use crate::protobuf::{PREFIX_BYTES, fields, framed_length};
 
 const SERVICE: &str = "/inference.GRPCInferenceService/";
@@ -66,20 +67,6 @@ pub(crate) struct Call {
     pub(crate) model: Option<Arc<str>>,
     pub(crate) version: Option<u64>,
     pub(crate) sequence: Option<Sequence>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct JsonRequest {
-    parameters: JsonParameters,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct JsonParameters {
-    sequence_id: Value,
-    sequence_start: bool,
-    sequence_end: bool,
 }
 
 impl Call {
@@ -217,19 +204,23 @@ fn read_json(headers: &HeaderMap, body: &[u8], is_complete: bool) -> Option<Sequ
         Some(length) => body.get(..length)?,
         None => (is_complete && is_whole).then_some(&*body)?,
     };
-    // A search is much faster than parsing tensors that are written as JSON.
-    if memchr::memmem::find(json, b"sequence_id").is_none() {
+    // A search is much faster than reading tensors that are written as JSON. A name may also contain escapes.
+    if memmem::find(json, b"sequence_id").is_none() && memmem::find(json, br"\u00").is_none() {
         return Some(Sequence::default());
     }
-    let parameters = serde_json::from_slice::<JsonRequest>(json).ok()?.parameters;
-    let id = &parameters.sequence_id;
+    let parameters = json::member(json, "parameters").unwrap_or_default();
+    let parameter = |name: &str| {
+        let text = String::from_utf8_lossy(json::member(parameters, name).unwrap_or_default());
+        serde_json::from_str::<Value>(&text).unwrap_or_default()
+    };
+    let id = parameter("sequence_id");
     Some(Sequence {
         id: sequence_id(
             id.as_u64().unwrap_or_default(),
             id.as_str().unwrap_or_default().as_bytes(),
         ),
-        starts: parameters.sequence_start,
-        ends: parameters.sequence_end,
+        starts: parameter("sequence_start") == true,
+        ends: parameter("sequence_end") == true,
     })
 }
 
@@ -300,6 +291,25 @@ mod tests {
             .chain((0..json.len()).map(http))
         {
             assert!(call.kind == Kind::Opaque || call == whole, "{call:?}");
+        }
+    }
+
+    #[test]
+    fn every_json_body_that_triton_accepts_names_its_sequence() {
+        let bodies: [&[u8]; 7] = [
+            br#"{"parameters": {"sequence\u005fid": 7}}"#,
+            br#"{"parameters": {"sequence_id": 7}, "parameters": {"sequence_id": 8}}"#,
+            br#"{"parameters": {"sequence_id": 7, "sequence_id": 0}}"#,
+            br#"{"inputs": [{"data": [NaN, -Infinity], "parameters": {}}], "parameters": {"sequence_id": 7}}"#,
+            b"{\"parameters\": {\"sequence_id\": 7}}\0x",
+            b"\xef\xbb\xbf {\"id\": \"\xff\", \"parameters\": {\"sequence_id\": 7}}",
+            br#"{"id": "\\\"}, \"parameters\": {", "parameters": {"sequence_id": 7}}"#,
+        ];
+        for body in bodies {
+            let mut call = Call::of_path(Protocol::Http, "/v2/models/m/infer");
+            call.read_body(Protocol::Http, &HeaderMap::new(), body, true);
+            let id = call.sequence.map(|sequence| sequence.id);
+            assert_eq!((call.kind, id), (Kind::Infer, Some(7)), "{}", body.escape_ascii());
         }
     }
 

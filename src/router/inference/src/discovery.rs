@@ -17,6 +17,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::warn;
 
+use crate::judge::Ejected;
 use crate::metrics::Labels;
 use crate::monitor;
 use crate::pod::{Health, Pod};
@@ -112,6 +113,11 @@ async fn tick(router: &InferenceRouter) {
         let unresponsive = router.table().tick(Clock.now());
         for address in unresponsive {
             router.set_health(address, Health::Down);
+        }
+        let ejected = router.table().judge(Clock.now());
+        for Ejected { pod, model, fault } in ejected {
+            warn!(%pod, %model, ?fault, "the model is clearly worse there than on other pods; ejected");
+            router.metrics.ejected(&pod);
         }
         router.changed.notify_waiters();
     }

@@ -18,6 +18,8 @@ pub(crate) enum Error {
         "the Triton server closed the connection. The call is not repeated, because it may have crashed the server"
     )]
     Crashed,
+    #[error("the model is failing on the Triton server of this stream; open a new one")]
+    Failing,
     #[error("a rollout ended this stream; open a new one")]
     Drained,
     #[error("these inputs failed earlier, and Triton's response cache has stored an empty response for them")]
@@ -32,7 +34,7 @@ impl Error {
     /// The HTTP status and the gRPC code. A crash is `INTERNAL`, because clients retry `UNAVAILABLE`.
     const fn codes(self) -> (StatusCode, u16) {
         match self {
-            Self::NoServer | Self::SequenceLost | Self::Ejected | Self::Drained | Self::Overloaded => {
+            Self::NoServer | Self::SequenceLost | Self::Ejected | Self::Failing | Self::Drained | Self::Overloaded => {
                 (StatusCode::SERVICE_UNAVAILABLE, 14)
             }
             Self::Crashed | Self::CachedFailure => (StatusCode::INTERNAL_SERVER_ERROR, 13),

@@ -1,22 +1,18 @@
 //! Forwards one call to a pod, and retries it where that is safe.
 //!
-//! An unsent call is always retried. A stateless one is retried once if its pod declined it or was ejected for not
-//! responding, but never after the pod closed the connection: the call may have crashed Triton. A unary response is
-//! buffered too, so the client sees only one attempt.
+//! A call that has not run is always retried. A stateless one is retried once if its pod declined it, was already
+//! failing calls, or was ejected for not responding. It is never retried after the pod closed the connection: the call
+//! may have crashed Triton. A unary response is buffered too, so the client sees only one attempt.
 
-use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures_util::stream;
 use http::header::{CONNECTION, EXPECT, TRANSFER_ENCODING, UPGRADE};
 use http::request::Parts;
 use http::{HeaderMap, Request, Response, Version};
-use http_body_util::{BodyExt as _, StreamBody};
-use hyper::body::{Frame, Incoming};
+use hyper::body::Incoming;
 use quorate_api::clock::Clock;
-use quorate_api::inference::DrainStage;
 use quorate_model::Moment;
 use tokio::time::sleep;
 
@@ -24,8 +20,10 @@ use crate::answer::ResponseClass;
 use crate::body::Payload;
 use crate::call::{Call, Kind, Protocol};
 use crate::error::Error;
+use crate::judge::Opinion;
 use crate::metrics::Labels;
 use crate::route::{InferenceRouter, PodAssignment};
+use crate::stream::ResponseStream;
 use crate::table::{Affinity, NoPodReason};
 use crate::upstream::Failure;
 
@@ -42,7 +40,7 @@ pub(crate) struct Client {
     pub(crate) router: Arc<InferenceRouter>,
     pub(crate) protocol: Protocol,
     pub(crate) calls_max: usize,
-    pub(crate) affinity: Mutex<Affinity>,
+    pub(crate) affinity: Arc<Mutex<Affinity>>,
 }
 
 /// One call. Dropping it records its metrics, also when the client gives up.
@@ -53,8 +51,19 @@ struct ForwardedCall<'a> {
     /// Since when it has been without a pod, not counting drains.
     waiting_since: Moment,
     tried: Vec<SocketAddr>,
+    /// The pod whose error the next attempt confirms or refutes.
+    failed_at: Option<SocketAddr>,
     labels: Labels,
     is_error: bool,
+}
+
+/// What follows a response.
+enum Next {
+    Respond,
+    /// Use the call's one retry.
+    Repeat,
+    /// Try another pod, because the call has not run.
+    Redirect,
 }
 
 impl Client {
@@ -102,6 +111,7 @@ impl<'a> ForwardedCall<'a> {
             begun,
             waiting_since: begun,
             tried: Vec::new(),
+            failed_at: None,
             labels,
             is_error: true,
         }
@@ -112,31 +122,57 @@ impl<'a> ForwardedCall<'a> {
         let mut has_retry = is_buffered && (is_read || (self.call.kind == Kind::Infer && self.call.sequence.is_none()));
         loop {
             let assignment = self.wait_for_pod().await?;
-            let result = self.attempt(&assignment, parts, &mut body).await;
-            let was_sent = !matches!(result, Err(Failure::NotSent));
-            match result {
+            let may_repeat = has_retry && assignment.policy.may_repeat;
+            let result = tokio::select! {
+                biased;
+                result = self.attempt(&assignment, parts, &mut body) => result,
+                () = assignment.hung(), if may_repeat => Err(Failure::Hung),
+            };
+            let may_have_run = match result {
                 Ok(response) => {
-                    let (answer, is_declined) = self.classify_response(&assignment, &response);
-                    if !(has_retry && is_declined && self.has_alternative(assignment.address)) {
-                        self.is_error = answer.is_error();
-                        return match answer {
-                            ResponseClass::CachedFailure => Err(Error::CachedFailure),
-                            _ => Ok(response
-                                .map(|body| stream_response(body, assignment, &self.call, self.client.protocol))),
-                        };
+                    let answer = ResponseClass::of(self.client.protocol, &response, assignment.policy);
+                    match self.next_step(&assignment, &answer, is_buffered, has_retry) {
+                        Next::Respond => return self.respond(response, assignment, &answer),
+                        Next::Repeat => true,
+                        Next::Redirect => false,
                     }
                 }
-                Err(Failure::NotSent) if is_buffered || body.rest.is_some() => {}
-                Err(_)
-                    if has_retry && (is_read || (assignment.policy.may_repeat && assignment.upstream.is_ejected())) => {
-                }
-                Err(_) => return Err(connection_lost_error(&assignment)),
-            }
-            if was_sent {
+                Err(Failure::NotSent) if is_buffered || body.rest.is_some() => false,
+                Err(Failure::Hung) => true,
+                Err(_) if (has_retry && is_read) || (may_repeat && assignment.upstream.is_ejected()) => true,
+                Err(_) => return Err(assignment.connection_lost_error()),
+            };
+            if may_have_run {
                 (has_retry, self.waiting_since) = (false, Clock.now());
             }
             self.give_up_on(assignment).await?;
         }
+    }
+
+    fn respond(
+        &mut self,
+        response: Response<Payload>,
+        assignment: PodAssignment,
+        answer: &ResponseClass,
+    ) -> Result<Response<Payload>, Error> {
+        self.is_error = answer.is_error();
+        if *answer == ResponseClass::CachedFailure {
+            return Err(Error::CachedFailure);
+        }
+        let (parts, body) = response.into_parts();
+        if body.rest.is_none() {
+            return Ok(Response::from_parts(parts, body));
+        }
+        let stream = ResponseStream::new(self.client, assignment, &self.call, &self.labels, &parts.headers);
+        Ok(Response::from_parts(
+            parts,
+            stream.forward(body, self.is_open_stream(answer)),
+        ))
+    }
+
+    /// Whether the call's outcome is still to come.
+    fn is_open_stream(&self, answer: &ResponseClass) -> bool {
+        self.call.kind == Kind::Stream && *answer == ResponseClass::Served
     }
 
     async fn wait_for_pod(&mut self) -> Result<PodAssignment, Error> {
@@ -189,7 +225,7 @@ impl<'a> ForwardedCall<'a> {
             .await?;
         let (mut parts, body) = response.into_parts();
         let body = match (protocol, self.call.kind) {
-            (_, Kind::Stream) | (Protocol::Grpc, Kind::Other) => Payload::streamed(body),
+            (_, Kind::Stream) | (Protocol::Grpc, Kind::Other) if parts.status.is_success() => Payload::streamed(body),
             _ => assignment
                 .router
                 .budget
@@ -206,30 +242,66 @@ impl<'a> ForwardedCall<'a> {
         Ok(Response::from_parts(parts, body))
     }
 
-    /// Classifies a response, and returns whether the call may be retried at another pod.
-    fn classify_response(&self, assignment: &PodAssignment, response: &Response<Payload>) -> (ResponseClass, bool) {
-        let answer = ResponseClass::of(
-            self.client.protocol,
-            response,
-            assignment.policy.is_cached && self.call.is_inference(),
-        );
-        let was_dead = assignment
-            .router
-            .with_pod(assignment.address, |pod| pod.record(&self.call, &answer, Clock.now()));
+    /// Counts a response, and decides whether the client gets it.
+    fn next_step(
+        &mut self,
+        assignment: &PodAssignment,
+        answer: &ResponseClass,
+        is_buffered: bool,
+        has_retry: bool,
+    ) -> Next {
+        if self.is_open_stream(answer) {
+            return Next::Respond;
+        }
+        let (router, address, policy) = (&assignment.router, assignment.address, assignment.policy);
+        let mut failures = self.client.affinity().failures;
         // A model can return any status itself, after its side effects. One that the pod does not list has not run.
-        let is_safe = assignment.policy.may_repeat || self.call.kind == Kind::Read;
-        let is_declined = match answer {
-            ResponseClass::Served | ResponseClass::Failed => false,
-            ResponseClass::NotFound => is_safe || self.labels.model.is_empty(),
-            ResponseClass::Unavailable | ResponseClass::CachedFailure => is_safe,
-            ResponseClass::DeadWorker(_) => is_safe && was_dead == Some(true),
+        let is_safe = policy.may_repeat || self.call.kind == Kind::Read;
+        let asks_peer = has_retry
+            && is_safe
+            && matches!(answer, ResponseClass::Failed | ResponseClass::Rejected)
+            && router
+                .table()
+                .wants_second_opinion(address, assignment.attempt_id, failures)
+            && self.has_alternative(address);
+        let opinion = match self.failed_at.take() {
+            _ if asks_peer => Opinion::First,
+            first => first.map_or(Opinion::Only, Opinion::Second),
         };
-        (answer, is_declined)
+        let was_dead = assignment.record(&self.call, answer, opinion, &mut failures);
+        self.client.affinity().failures = failures;
+        let has_not_run = is_buffered && (is_safe || !policy.has_steps);
+        let is_declined = match answer {
+            ResponseClass::Served | ResponseClass::Malformed => false,
+            ResponseClass::Failed | ResponseClass::Rejected => {
+                self.failed_at = asks_peer.then_some(address);
+                asks_peer
+            }
+            ResponseClass::UnknownSequence => {
+                router.table().forget_sequence(&self.call);
+                let goes_on = has_not_run && self.has_alternative(address);
+                return if goes_on { Next::Redirect } else { Next::Respond };
+            }
+            // An open sequence cannot continue elsewhere.
+            ResponseClass::Stopping if has_not_run && self.call.sequence.is_none_or(|it| it.starts) => {
+                return Next::Redirect;
+            }
+            ResponseClass::NotFound => is_safe || self.labels.model.is_empty(),
+            ResponseClass::Stopping | ResponseClass::Unavailable | ResponseClass::CachedFailure => is_safe,
+            ResponseClass::DeadWorker(_) => is_safe && was_dead,
+        };
+        if has_retry && is_declined && self.has_alternative(address) {
+            Next::Repeat
+        } else {
+            Next::Respond
+        }
     }
 
+    /// Whether there is a pod that the call has not tried.
     fn has_alternative(&self, address: SocketAddr) -> bool {
-        let affinity = *self.client.affinity();
-        self.client.router.table().choose(&self.call, affinity, &[address]) != Ok(address)
+        let (affinity, tried) = (*self.client.affinity(), [self.tried.as_slice(), &[address]].concat());
+        let choice = self.client.router.table().choose(&self.call, affinity, &tried);
+        !choice.is_ok_and(|choice| tried.contains(&choice.address))
     }
 
     async fn give_up_on(&mut self, assignment: PodAssignment) -> Result<(), Error> {
@@ -254,51 +326,6 @@ impl Drop for ForwardedCall<'_> {
                 .metrics
                 .finished(&self.labels, Clock.now().since(self.begun), self.is_error);
         }
-    }
-}
-
-fn connection_lost_error(assignment: &PodAssignment) -> Error {
-    if assignment.upstream.is_ejected() {
-        Error::Ejected
-    } else {
-        Error::Crashed
-    }
-}
-
-/// Keeps the call counted as in flight until the unbuffered rest of its response has ended, and gives a gRPC client the
-/// reason if it breaks off.
-fn stream_response(mut body: Payload, assignment: PodAssignment, call: &Call, protocol: Protocol) -> Payload {
-    let Some(rest) = body.rest.take() else { return body };
-    let frames = stream::unfold(Some((rest, assignment, call.clone())), move |state| async move {
-        let (mut rest, assignment, call) = state?;
-        let frame = tokio::select! {
-            frame = rest.frame() => frame?.map_err(|_| connection_lost_error(&assignment)),
-            () = drained(&assignment, &call) => Err(Error::Drained),
-        };
-        Some(match frame {
-            Ok(frame) => (Ok(frame), Some((rest, assignment, call))),
-            Err(error) if protocol == Protocol::Grpc => (Ok(Frame::trailers(error.trailers())), None),
-            Err(error) => (Err(io::Error::other(error)), None),
-        })
-    });
-    Payload {
-        rest: Some(StreamBody::new(frames).boxed_unsync()),
-        ..body
-    }
-}
-
-/// Resolves when a stream has outlasted the first stage of a drain. Its later requests could otherwise meet a half-finished rollout.
-async fn drained(assignment: &PodAssignment, call: &Call) {
-    loop {
-        let changed = assignment.router.changed.notified();
-        let is_closed = assignment.router.with_pod(assignment.address, |pod| {
-            pod.drain()
-                .is_some_and(|drain| drain.stage == DrainStage::Calls && drain.covers(call.model.as_deref()))
-        });
-        if call.kind == Kind::Stream && is_closed == Some(true) {
-            return;
-        }
-        changed.await;
     }
 }
 

@@ -51,7 +51,7 @@ impl Metrics {
             );
             describe_counter!(
                 ERRORS,
-                "Inference calls that the route or the server failed, or that were abandoned while no pod could take them."
+                "Inference calls that the route or the server failed, or that were abandoned while no pod could take them. A stream with errors counts once."
             );
             describe_counter!(
                 RETRIES,
@@ -61,7 +61,10 @@ impl Metrics {
                 SECONDS,
                 "From the end of an inference request to its response, including waits and retries."
             );
-            describe_counter!(EJECTIONS, "Ejections of a frozen or unreachable pod.");
+            describe_counter!(
+                EJECTIONS,
+                "Ejections of a pod that is frozen or unreachable, or that fails a model."
+            );
         });
         Ok(Self(recorder))
     }
@@ -79,8 +82,12 @@ impl Metrics {
             .register_histogram(&labels.key(SECONDS), &METADATA)
             .record(duration);
         if is_error {
-            self.0.register_counter(&labels.key(ERRORS), &METADATA).increment(1);
+            self.failed(labels);
         }
+    }
+
+    pub(crate) fn failed(&self, labels: &Labels) {
+        self.0.register_counter(&labels.key(ERRORS), &METADATA).increment(1);
     }
 
     pub(crate) fn retried(&self, labels: &Labels) {

@@ -12,20 +12,22 @@ use std::time::Duration;
 use http::Request;
 use hyper::client::conn::http1::SendRequest;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_api::clock::Clock;
 use quorate_api::inference::{POLL_PATH, RoutePoll, SyncerStatus};
 use quorate_router_core::socket;
 use serde::Deserialize;
+use serde_json::Value;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use crate::body::Payload;
 use crate::call::Protocol;
-use crate::catalog::{Catalog, Policy};
+use crate::catalog::{self, Catalog};
 use crate::pod::Health;
 use crate::protobuf::PREFIX_BYTES;
 use crate::route::InferenceRouter;
 use crate::table::{LATE_TICKS, TICK};
-use crate::upstream::{Upstream, dial, fetch, is_unreachable};
+use crate::upstream::{Upstream, check_live, dial, fetch, is_unreachable};
 
 /// A probe that the pod's kernel does not acknowledge for this long shows that its machine is lost.
 const ACKNOWLEDGE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -36,6 +38,8 @@ const CATALOG_INTERVAL: Duration = Duration::from_secs(1);
 const CONFIG_ROUNDS: u32 = 30;
 /// A syncer that fails this many polls in a row is taken to be dead.
 const SYNCER_FAILURES_MAX: u32 = 3;
+/// After this many, a minute, its Triton is no longer expected to stop with it.
+const STOPPING_POLLS: u32 = 120;
 /// Starts the temporary name of a version that a syncer is testing.
 const CANDIDATE_PREFIX: &str = "_candidate_";
 const PATH_SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-').remove(b'.');
@@ -56,6 +60,8 @@ struct Statistics {
 struct LoadedVersion {
     name: String,
     version: String,
+    #[serde(default)]
+    execution_count: u64,
 }
 
 pub(crate) async fn run(router: Arc<InferenceRouter>, address: SocketAddr, syncer_port: Option<u16>) {
@@ -102,12 +108,11 @@ impl Monitor {
         socket::tune_link(&stream, ACKNOWLEDGE_TIMEOUT)?;
         let mut sender = self.router.tasks.http_handshake(stream).await?;
         while let Ok(response) = timeout(REQUEST_TIMEOUT, fetch(&mut sender, "/v2/health/ready", None)).await {
-            if self.router.set_health(
-                self.address,
-                Health::Up {
-                    is_ready: response?.is_some(),
-                },
-            ) {
+            let is_ready = response?.is_some();
+            if !is_ready && let Ok(result) = timeout(REQUEST_TIMEOUT, check_live(&mut sender)).await {
+                result?;
+            }
+            if self.router.set_health(self.address, Health::Up { is_ready }) {
                 self.refresh.notify_one();
             }
             sleep(TICK).await;
@@ -144,7 +149,7 @@ impl Monitor {
                     known = catalog;
                     if self.upstream().is_some() {
                         self.router
-                            .with_pod(self.address, |pod| pod.catalog = Some(known.clone()));
+                            .with_pod(self.address, |pod| pod.set_catalog(known.clone(), Clock.now()));
                     }
                 }
                 Ok(Err(error)) if !is_unreachable(&error) && !upstream.is_ejected() => {
@@ -166,15 +171,18 @@ impl Monitor {
                 self.router.with_pod(self.address, |pod| {
                     pod.is_syncer_up = true;
                     if pod.syncer.as_ref() != Some(&status) {
-                        pod.name = status.pod.as_str().into();
-                        pod.syncer = Some(status);
+                        pod.set_syncer(status, Clock.now());
                         self.refresh.notify_one();
                     }
                 });
-            } else if failures < SYNCER_FAILURES_MAX {
-                failures += 1;
             } else {
-                self.router.with_pod(self.address, |pod| pod.is_syncer_up = false);
+                failures = STOPPING_POLLS.min(failures + 1);
+                self.router.with_pod(self.address, |pod| {
+                    pod.is_syncer_up &= failures <= SYNCER_FAILURES_MAX;
+                    if let Some(status) = &mut pod.syncer {
+                        status.is_stopping &= failures < STOPPING_POLLS;
+                    }
+                });
             }
             sleep(if failures == 0 { TICK } else { 2 * TICK }).await;
         }
@@ -195,9 +203,7 @@ impl Monitor {
                 .ok()?,
         };
         let drained = self.router.table().drained(self.address);
-        let collected = self
-            .router
-            .with_pod(self.address, |pod| std::mem::take(&mut pod.poll))?;
+        let collected = self.router.table().take_poll(self.address)?;
         let poll = serde_json::to_vec(&RoutePoll {
             router: self.router.id,
             drained,
@@ -239,24 +245,28 @@ async fn read_catalog(upstream: &Upstream, known: &Catalog, rereads: bool) -> io
         .into_iter()
         .filter(|it| !it.name.starts_with(CANDIDATE_PREFIX))
     {
-        catalog
-            .entry(loaded.name)
-            .or_default()
-            .versions
-            .extend(loaded.version.parse::<u64>());
+        let model = catalog.entry(loaded.name).or_default();
+        model.versions.extend(loaded.version.parse::<u64>());
+        model.executions = model.executions.wrapping_add(loaded.execution_count);
     }
     for (name, model) in &mut catalog {
         let before = known.get(name);
-        model.policy = before.map(|it| it.policy).unwrap_or_default();
+        if let Some(before) = before {
+            (model.policy, model.steps) = (before.policy, before.steps.clone());
+        }
         if rereads || before.is_none_or(|it| it.versions != model.versions) {
             let path = format!("/v2/models/{}/config", utf8_percent_encode(name, PATH_SEGMENT));
-            if let Some(config) = fetch(&mut sender, &path, None)
-                .await?
-                .and_then(|it| serde_json::from_slice(&it).ok())
-            {
-                model.policy = Policy::of(&config);
+            if let Some(config) = read_json(&mut sender, &path).await? {
+                let server = read_json(&mut sender, "/v2").await?.unwrap_or_default();
+                model.configure(&config, catalog::has_one_status(&server));
             }
         }
     }
+    catalog::resolve_members(&mut catalog);
     Ok(catalog)
+}
+
+async fn read_json(sender: &mut SendRequest<Payload>, path: &str) -> io::Result<Option<Value>> {
+    let body = fetch(sender, path, None).await?;
+    Ok(body.and_then(|body| serde_json::from_slice(&body).ok()))
 }

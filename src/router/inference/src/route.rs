@@ -4,21 +4,26 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_api::clock::Clock;
+use quorate_api::inference::Outcomes;
 use quorate_api::rest::InferencePod;
 use quorate_router_core::Error;
 use quorate_router_core::config::InferenceSide;
 use quorate_router_core::connection_limit::ConnectionLimit;
 use tokio::sync::{Notify, watch};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
+use crate::answer::ResponseClass;
 use crate::body::MemoryBudget;
 use crate::call::Call;
 use crate::catalog::Policy;
+use crate::error::Error as CallError;
+use crate::judge::{Failures, Opinion};
 use crate::metrics::Metrics;
 use crate::pod::{Health, Pod};
-use crate::table::{Affinity, NoPodReason, Table};
+use crate::table::{Affinity, NoPodReason, TICK, Table};
 use crate::upstream::{Tasks, Upstream};
 
 /// The part of a router that serves inference.
@@ -45,7 +50,7 @@ pub(crate) struct PodAssignment {
     pub(crate) pod: Arc<str>,
     pub(crate) upstream: Arc<Upstream>,
     pub(crate) policy: Policy,
-    attempt_id: u64,
+    pub(crate) attempt_id: u64,
 }
 
 impl InferenceRouter {
@@ -103,13 +108,16 @@ impl InferenceRouter {
         tried: &[SocketAddr],
     ) -> Result<PodAssignment, NoPodReason> {
         let mut table = self.table();
-        let address = table.choose(call, *affinity, tried)?;
-        let (attempt_id, pod) = table.begin(address, call, affinity).ok_or(NoPodReason::NoPod)?;
+        let choice = table.choose(call, *affinity, tried)?;
+        let (attempt_id, pod) = table
+            .begin(choice, call, affinity, Clock.now())
+            .ok_or(NoPodReason::NoPod)?;
         let mut policy = pod.policy(call).unwrap_or_default();
         policy.may_repeat &= !affinity.is_bound;
+        policy.is_cached &= call.is_inference();
         Ok(PodAssignment {
             router: Arc::clone(self),
-            address,
+            address: choice.address,
             pod: Arc::clone(&pod.name),
             upstream: Arc::clone(&pod.handle),
             policy,
@@ -143,6 +151,44 @@ impl InferenceRouter {
             }
         }
         true
+    }
+}
+
+impl PodAssignment {
+    /// Counts a response. Returns whether it shows a worker that was dead before this call could run.
+    pub(crate) fn record(
+        &self,
+        call: &Call,
+        answer: &ResponseClass,
+        opinion: Opinion,
+        failures: &mut Failures,
+    ) -> bool {
+        let (mut table, now) = (self.router.table(), Clock.now());
+        table.record((self.address, self.attempt_id), answer, opinion, failures, now);
+        let pod = table.pods.get_mut(&self.address);
+        pod.is_some_and(|pod| pod.record(call, answer, now))
+    }
+
+    /// Resolves when the model hangs on the pod, and the call should go elsewhere.
+    pub(crate) async fn hung(&self) {
+        sleep(Outcomes::SLOW).await;
+        loop {
+            let repeat_at = self
+                .router
+                .with_pod(self.address, |pod| pod.in_flight.get(&self.attempt_id)?.repeat_at);
+            if repeat_at.flatten().is_some_and(|at| at <= Clock.now()) {
+                return;
+            }
+            sleep(TICK).await;
+        }
+    }
+
+    pub(crate) fn connection_lost_error(&self) -> CallError {
+        if self.upstream.is_ejected() {
+            CallError::Ejected
+        } else {
+            CallError::Crashed
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderValue;
@@ -29,6 +29,9 @@ use crate::upstream::{BUFFER_BYTES, STREAM_WINDOW, STREAMS_MAX};
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// A client that reads nothing for this long is disconnected, which frees its response's memory.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Triton accepts more than hyper's default of 100.
+const HEADERS_MAX: usize = 1024;
 
 /// Runs the calls of an HTTP/2 connection. They end when it does.
 #[derive(Clone)]
@@ -65,7 +68,7 @@ pub async fn serve(
             router,
             protocol,
             calls_max,
-            affinity: Mutex::default(),
+            affinity: Arc::default(),
         },
         stopping.clone(),
     ));
@@ -102,6 +105,7 @@ pub async fn serve(
         let connection = http1::Builder::new()
             .auto_date_header(false)
             .title_case_headers(true)
+            .max_headers(HEADERS_MAX)
             .max_buf_size(BUFFER_BYTES as usize)
             .serve_connection(TokioIo::new(stream), service);
         // Closing an idle connection races with the client's next request, so busy clients first get `Connection: close`.

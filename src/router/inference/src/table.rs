@@ -2,7 +2,7 @@
 //!
 //! Rule: a request of a known sequence goes to that sequence's pod or fails. Any other call goes to a pod that is up
 //! and that its syncer is not draining for a rollout: the one with the fewest penalties, then the fewest calls in
-//! flight. Invariant: a drain is confirmed only when nothing that it covers is in flight.
+//! flight. While pods are being compared, chance decides instead of the calls in flight. Invariant: a drain is confirmed only when nothing that it covers is in flight.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -14,7 +14,9 @@ use quorate_model::Moment;
 use twox_hash::XxHash3_128;
 
 use crate::call::{Call, Kind};
-use crate::pod::{Health, Pod};
+use crate::judge::Failures;
+use crate::pod::{Attempt, Health, Pod};
+use crate::record::Record;
 
 /// The interval of health probes, and the unit of silence.
 pub(crate) const TICK: Duration = Duration::from_millis(250);
@@ -30,6 +32,8 @@ const SEQUENCES_MAX: usize = 100_000;
 const SEQUENCE_IDLE: Duration = Duration::from_secs(60);
 /// A sequence is remembered a little longer than Triton keeps it.
 const SEQUENCE_MARGIN: Duration = Duration::from_secs(1);
+/// A pod that is not in doubt gets this many times the calls of one that is.
+const TRUST_FACTOR: u32 = 3;
 
 type SequenceKey = (Arc<str>, u128);
 
@@ -58,6 +62,17 @@ pub(crate) struct Affinity {
     has_loaded: bool,
     /// It has registered shared memory there, so its inferences need that pod.
     pub(crate) is_bound: bool,
+    /// The attempt ID of its first call.
+    id: Option<u64>,
+    pub(crate) failures: Failures,
+}
+
+/// The pod for an attempt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Choice {
+    pub(crate) address: SocketAddr,
+    /// Chance alone decided between it and a peer.
+    is_drawn: bool,
 }
 
 /// Why a call has no pod.
@@ -78,12 +93,7 @@ impl<H> Table<H> {
     }
 
     /// The pod for a call. One in `tried` is chosen only if there is no other.
-    pub(crate) fn choose(
-        &self,
-        call: &Call,
-        affinity: Affinity,
-        tried: &[SocketAddr],
-    ) -> Result<SocketAddr, NoPodReason> {
+    pub(crate) fn choose(&self, call: &Call, affinity: Affinity, tried: &[SocketAddr]) -> Result<Choice, NoPodReason> {
         let is_up = |address: &SocketAddr| self.pods.get(address).is_some_and(Pod::is_up);
         let continues = call.sequence.is_some_and(|sequence| !sequence.starts);
         let required = match key(call).and_then(|key| self.sequences.get(&key)).filter(|_| continues) {
@@ -102,39 +112,107 @@ impl<H> Table<H> {
         let is_restoring = |pod: &Pod<H>| call.is_inference() && model.is_some_and(|model| pod.is_restoring(model));
         // A model that no pod knows gets Triton's own error.
         let known = model.filter(|model| up().any(|(_, pod)| pod.has_model(model)));
-        let usable = up().filter(|(_, pod)| {
-            !pod.drain_blocks(call) && !is_restoring(pod) && known.is_none_or(|it| pod.has_model(it))
-        });
-        let best = usable.min_by_key(|(address, pod)| {
-            let stays = affinity.pod == Some(**address) && (affinity.has_loaded || needs_affinity(pod, call));
+        let usable = || {
+            up().filter(|(_, pod)| {
+                !pod.drain_blocks(call) && !is_restoring(pod) && known.is_none_or(|it| pod.has_model(it))
+            })
+        };
+        let stays = |address: &SocketAddr, pod: &Pod<H>| {
+            affinity.pod == Some(*address) && (affinity.has_loaded || needs_affinity(pod, call))
+        };
+        let rank = |address: &SocketAddr, pod: &Pod<H>| (tried.contains(address), pod.penalties(call));
+        let best = usable().min_by_key(|(address, pod)| {
             // Rendezvous hashing gives a sequence the same pod on every router.
             let order = match call.sequence {
                 Some(sequence) => (false, 0, hash(sequence.id, **address)),
                 None => (
-                    !stays,
+                    !stays(address, pod),
                     pod.in_flight.len(),
                     hash(self.last_attempt_id.into(), **address),
                 ),
             };
-            (tried.contains(address), pod.penalties(call), order)
+            (rank(address, pod), order)
         });
-        match best {
-            Some((address, _)) => Ok(*address),
-            None if up().any(|(_, pod)| pod.drain_blocks(call)) => Err(NoPodReason::Draining),
-            None => Err(NoPodReason::NoPod),
+        let Some((&address, pod)) = best else {
+            let is_draining = up().any(|(_, pod)| pod.drain_blocks(call));
+            return Err(if is_draining {
+                NoPodReason::Draining
+            } else {
+                NoPodReason::NoPod
+            });
+        };
+        let fixed = |address| Choice {
+            address,
+            is_drawn: false,
+        };
+        let is_free = call.is_inference() && tried.is_empty() && !continues && !stays(&address, pod);
+        let Some(model) = model.filter(|_| is_free) else {
+            return Ok(fixed(address));
+        };
+        let wants_call =
+            |pod: &Pod<H>| pod.records.get(model).is_some_and(Record::wants_call) && pod.policy(call).is_some();
+        if let Some((ejected, _)) = usable().find(|(_, pod)| wants_call(pod)) {
+            return Ok(fixed(*ejected));
         }
+        if !usable().any(|(_, pod)| is_doubted(pod, model) || pod.candidate(model).is_some()) {
+            return Ok(fixed(address));
+        }
+        let equals = Vec::from_iter(usable().filter(|(at, other)| rank(at, other) == rank(&address, pod)));
+        Ok(Choice {
+            address: call
+                .sequence
+                .map_or_else(|| self.draw(&equals, model).unwrap_or(address), |_| address),
+            is_drawn: equals.len() > 1,
+        })
+    }
+
+    /// Chooses by chance. A canary gets its share; otherwise a pod in doubt gets fewer calls than the others.
+    fn draw(&self, pods: &[(&SocketAddr, &Pod<H>)], model: &str) -> Option<SocketAddr> {
+        let share = |pod: &Pod<H>| pod.candidate(model)?.percent.map(u32::from);
+        let canary = pods.iter().find_map(|(_, pod)| share(pod));
+        let others = u32::try_from(pods.len() - 1).ok()?;
+        let weight = |pod: &Pod<H>| match (canary, share(pod)) {
+            (_, Some(percent)) => percent * others,
+            (Some(percent), None) => 100_u32.saturating_sub(percent),
+            (None, None) if is_doubted(pod, model) => 1,
+            (None, None) => TRUST_FACTOR,
+        };
+        let total: u32 = pods.iter().map(|(_, pod)| weight(pod)).sum();
+        let mut lot = XxHash3_128::oneshot(&self.last_attempt_id.to_le_bytes()).checked_rem(total.into())?;
+        let drawn = pods
+            .iter()
+            .find(|(_, pod)| lot.checked_sub(weight(pod).into()).map(|rest| lot = rest).is_none());
+        drawn.map(|(address, _)| **address)
     }
 
     /// Records a call as in flight on a chosen pod, and returns the attempt's ID.
     pub(crate) fn begin(
         &mut self,
-        address: SocketAddr,
+        Choice { address, is_drawn }: Choice,
         call: &Call,
         affinity: &mut Affinity,
+        now: Moment,
     ) -> Option<(u64, &Pod<H>)> {
         let pod = self.pods.get_mut(&address)?;
         self.last_attempt_id += 1;
-        pod.in_flight.insert(self.last_attempt_id, call.clone());
+        let connection = *affinity.id.get_or_insert(self.last_attempt_id);
+        let is_tied = affinity.is_bound || affinity.has_loaded || needs_affinity(pod, call);
+        let record = call.model.as_ref().filter(|_| call.is_inference());
+        let record = record.and_then(|model| pod.records.get_mut(model));
+        let attempt = Attempt {
+            call: call.clone(),
+            begun: now,
+            version: record.as_ref().map_or(0, |record| record.version),
+            is_drawn,
+            pin: call
+                .sequence
+                .map(|it| it.id)
+                .or_else(|| is_tied.then_some(connection.into())),
+            first_response: None,
+            repeat_at: None,
+        };
+        record.into_iter().for_each(|record| record.called(now));
+        pod.in_flight.insert(self.last_attempt_id, attempt);
         if needs_affinity(pod, call) {
             affinity.pod = Some(address);
             affinity.has_loaded |= call.kind == Kind::Repository;
@@ -155,9 +233,16 @@ impl<H> Table<H> {
         Some((self.last_attempt_id, pod))
     }
 
+    /// The pod that was chosen for a step does not have its sequence.
+    pub(crate) fn forget_sequence(&mut self, call: &Call) {
+        if let Some(key) = key(call) {
+            self.sequences.remove(&key);
+        }
+    }
+
     pub(crate) fn end(&mut self, address: SocketAddr, attempt_id: u64, now: Moment) {
         if let Some(pod) = self.pods.get_mut(&address)
-            && let Some(call) = pod.in_flight.remove(&attempt_id)
+            && let Some(Attempt { call, .. }) = pod.in_flight.remove(&attempt_id)
             && let Some(open) = key(&call).and_then(|key| self.sequences.get_mut(&key))
             && open.attempt_id == attempt_id
         {
@@ -182,6 +267,7 @@ impl<H> Table<H> {
         let mut calls = pod
             .in_flight
             .values()
+            .map(|attempt| &attempt.call)
             .filter(|call| call.is_inference() && drain.covers(call.model.as_deref()));
         let is_busy = match drain.stage {
             DrainStage::Sequences => {
@@ -234,6 +320,10 @@ impl<H> Table<H> {
 fn needs_affinity<H>(pod: &Pod<H>, call: &Call) -> bool {
     !matches!(call.kind, Kind::Read | Kind::Infer | Kind::Stream)
         || pod.policy(call).is_some_and(|it| it.per_connection)
+}
+
+fn is_doubted<H>(pod: &Pod<H>, model: &str) -> bool {
+    pod.records.get(model).is_some_and(|record| record.is_doubted)
 }
 
 fn key(call: &Call) -> Option<SequenceKey> {

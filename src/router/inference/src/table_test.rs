@@ -14,30 +14,30 @@ use crate::table::{Affinity, EJECT_TICKS, FORCED_EJECT_TICKS, NoPodReason, Table
 
 const NOW: Moment = Moment::ZERO;
 
-fn address(port: u16) -> SocketAddr {
+pub(crate) fn address(port: u16) -> SocketAddr {
     ([127, 0, 0, 1], port).into()
 }
 
-fn table() -> Table<()> {
+pub(crate) fn table() -> Table<()> {
     let mut table = Table::new();
     for port in [1, 2] {
         let mut pod = Pod::new(address(port), ());
         pod.set_health(Health::Up { is_ready: true });
-        pod.catalog = Some([("m".to_owned(), Model::default())].into());
+        pod.set_catalog([("m".to_owned(), Model::default())].into(), NOW);
         table.pods.insert(address(port), pod);
     }
     table
 }
 
-fn pod(table: &mut Table<()>, port: u16) -> &mut Pod<()> {
+pub(crate) fn pod(table: &mut Table<()>, port: u16) -> &mut Pod<()> {
     table.pods.get_mut(&address(port)).unwrap()
 }
 
-fn infer() -> Call {
+pub(crate) fn infer() -> Call {
     Call::of_path(Protocol::Http, "/v2/models/m/infer")
 }
 
-fn step(id: u128, starts: bool, ends: bool) -> Call {
+pub(crate) fn step(id: u128, starts: bool, ends: bool) -> Call {
     Call {
         sequence: Some(Sequence { id, starts, ends }),
         ..infer()
@@ -46,10 +46,17 @@ fn step(id: u128, starts: bool, ends: bool) -> Call {
 
 /// Runs a call to its end, and returns its pod's port.
 fn send(table: &mut Table<()>, call: &Call) -> Result<u16, NoPodReason> {
-    let address = table.choose(call, Affinity::default(), &[])?;
-    let (attempt_id, _) = table.begin(address, call, &mut Affinity::default()).unwrap();
-    table.end(address, attempt_id, NOW);
-    Ok(address.port())
+    let choice = table.choose(call, Affinity::default(), &[])?;
+    let (attempt_id, _) = table.begin(choice, call, &mut Affinity::default(), NOW).unwrap();
+    table.end(choice.address, attempt_id, NOW);
+    Ok(choice.address.port())
+}
+
+/// Begins a call on the first pod, and returns its attempt ID.
+fn occupy(table: &mut Table<()>) -> u64 {
+    let choice = table.choose(&infer(), Affinity::default(), &[address(2)]).unwrap();
+    assert_eq!(choice.address, address(1));
+    table.begin(choice, &infer(), &mut Affinity::default(), NOW).unwrap().0
 }
 
 fn drain(table: &mut Table<()>, port: u16, stage: DrainStage) {
@@ -71,7 +78,7 @@ fn calls_go_to_the_least_busy_pod_that_has_the_model() {
     let mut table = table();
     let first = (0..1000).filter(|_| send(&mut table, &infer()) == Ok(1)).count();
     assert!((450..550).contains(&first), "{first}");
-    table.begin(address(1), &infer(), &mut Affinity::default());
+    occupy(&mut table);
     assert!((0..20).all(|_| send(&mut table, &infer()) == Ok(2)));
     pod(&mut table, 2).catalog.as_mut().unwrap().clear();
     assert_eq!(send(&mut table, &infer()), Ok(1));
@@ -101,7 +108,7 @@ fn a_drain_of_the_last_pod_waits_for_sequences_then_holds_calls_while_its_syncer
         calls.map(|call| send(&mut table, &call)),
         [Ok(1), Err(NoPodReason::Draining), Ok(1)]
     );
-    let (attempt_id, _) = table.begin(address(1), &infer(), &mut Affinity::default()).unwrap();
+    let attempt_id = occupy(&mut table);
     table.tick(NOW.after(Duration::from_secs(1)));
     assert_eq!(table.drained(address(1)), Some(9));
 

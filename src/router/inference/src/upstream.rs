@@ -70,6 +70,8 @@ pub(crate) enum Failure {
     NotSent,
     /// The server may have run it.
     NoAnswer,
+    /// The server has it, but the model hangs there.
+    Hung,
 }
 
 impl<F: Future<Output: Send> + Send + 'static> Executor<F> for Tasks {
@@ -160,7 +162,7 @@ impl Upstream {
     /// A stopping Triton accepts a connection and then resets it. Without a first request of our own, that would look like a crash.
     pub(crate) async fn open_http(&self) -> io::Result<http1::SendRequest<Payload>> {
         let mut sender = self.open(self.ports.http).await?;
-        fetch(&mut sender, "/v2/health/live", None).await?;
+        check_live(&mut sender).await?;
         sender.ready().await.map_err(io::Error::other)?;
         Ok(sender)
     }
@@ -235,6 +237,14 @@ pub(crate) async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     let stream = timeout(DIAL_TIMEOUT, TcpStream::connect(address)).await??;
     socket::tune_proxy(&stream)?;
     Ok(stream)
+}
+
+/// Before release 24.04, a stopping Triton still accepts connections, but is no longer live.
+pub(crate) async fn check_live(sender: &mut http1::SendRequest<Payload>) -> io::Result<()> {
+    let response = fetch(sender, "/v2/health/live", None).await?;
+    response
+        .map(drop)
+        .ok_or_else(|| io::ErrorKind::ConnectionRefused.into())
 }
 
 /// A request of the router's own: a POST if it has a body. Returns the response's body if its status is a success.

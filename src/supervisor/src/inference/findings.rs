@@ -10,9 +10,11 @@ use quorate_model::{FindingCode, RouterId};
 pub(super) enum Problem {
     NoPod,
     ModelUnavailable(String),
+    ModelFailing(String),
     NoRouter,
     RouterIsolated(RouterId),
     PodDown(String),
+    PodFailing { pod: String, model: String },
     ModelMissing { pod: String, model: String },
     RegistryDown,
     SyncerDown(String),
@@ -31,8 +33,18 @@ pub(super) fn problems(pods: &[InferencePod], reports: &[(&RouterId, &[Inference
         found.extend(isolated.map(|(router, _)| Problem::RouterIsolated((*router).clone())));
     }
     let is_served = |model: &str| pods.iter().any(|pod| matches!(pod.models.get(model), Some(Some(_))));
+    let works = |pod: &InferencePod, model: &str| {
+        matches!(pod.models.get(model), Some(Some(_))) && !pod.failing.contains(model)
+    };
     for pod in pods {
         let name = || pod.name.clone();
+        found.extend(pod.failing.iter().cloned().map(|model| {
+            if pods.iter().any(|other| works(other, &model)) {
+                Problem::PodFailing { pod: name(), model }
+            } else {
+                Problem::ModelFailing(model)
+            }
+        }));
         match pod.state {
             InferencePodState::Down => found.extend([Problem::PodDown(name())]),
             InferencePodState::Draining => {}
@@ -67,9 +79,13 @@ pub(super) fn summary(worst: Option<&Problem>) -> String {
 impl Problem {
     pub(super) const fn health(&self) -> Health {
         match self {
-            Self::NoPod | Self::ModelUnavailable(_) => Health::Unavailable,
+            Self::NoPod | Self::ModelUnavailable(_) | Self::ModelFailing(_) => Health::Unavailable,
             Self::NoRouter | Self::RouterIsolated(_) => Health::Critical,
-            Self::PodDown(_) | Self::ModelMissing { .. } | Self::RegistryDown | Self::SyncerDown(_) => Health::Degraded,
+            Self::PodDown(_)
+            | Self::PodFailing { .. }
+            | Self::ModelMissing { .. }
+            | Self::RegistryDown
+            | Self::SyncerDown(_) => Health::Degraded,
         }
     }
 
@@ -88,6 +104,16 @@ impl Problem {
                 FindingCode::InferenceModelUnavailable,
                 format!("no pod serves model {model}"),
                 status,
+            ),
+            Self::ModelFailing(model) => (
+                FindingCode::InferenceModelFailing,
+                format!("model {model} fails on every pod"),
+                status,
+            ),
+            Self::PodFailing { pod, model } => (
+                FindingCode::InferencePodFailing,
+                format!("model {model} fails or hangs on Triton {pod}, so its calls go elsewhere"),
+                runbook,
             ),
             Self::NoRouter => (
                 FindingCode::InferenceUnobserved,

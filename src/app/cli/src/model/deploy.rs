@@ -1,10 +1,10 @@
-//! `model deploy`, `rollback` and `undeploy`: request a change and wait for the pods.
+//! `model deploy`, `promote`, `rollback` and `undeploy`: request a change and wait for the pods.
 
 use std::time::Duration;
 
 use quorate_output::{Console, Exit, Problem, Progress};
 use quorate_registry::client::Client;
-use quorate_registry::rollout::{Strategy, Versions};
+use quorate_registry::rollout::{Policy, Strategy, Versions};
 use quorate_registry::wire::{Action, DeploymentState, DeploymentView, Filter};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -37,6 +37,12 @@ pub(super) struct Candidates {
     /// `recreate` drains each pod and unloads the old version first. A model keeps its strategy, which is `overlap` at first
     #[arg(long, value_parser = ["overlap", "recreate"])]
     strategy: Option<String>,
+    /// One pod takes the version and this share of the model's stateless calls, until `model promote` or `model rollback`
+    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(1..100), conflicts_with = "more")]
+    canary: Option<u8>,
+    /// Keep the version even if it fails more calls or is slower, as after a deliberate change of its inputs
+    #[arg(long)]
+    accept_errors: bool,
 }
 
 impl Candidates {
@@ -63,7 +69,18 @@ impl Candidates {
                 Strategy::Overlap
             }
         });
-        Ok(if with.is_empty() && strategy.is_none() {
+        let policy = Policy {
+            canary: self.canary,
+            accept_errors: self.accept_errors,
+        };
+        Ok(if policy != Policy::default() {
+            Action::DeployWithPolicy {
+                version,
+                with,
+                strategy,
+                policy,
+            }
+        } else if with.is_empty() && strategy.is_none() {
             Action::Deploy { version }
         } else {
             Action::DeployWith {
@@ -111,8 +128,18 @@ pub(super) async fn run(
         progress.done();
         result.ok().transpose()?;
         check(&options, target, last.as_ref())?;
+        let canary = last.and_then(|view| view.canary);
         match target {
             _ if console.json => {}
+            Some(version) if let Some(canary) = canary => {
+                let (pod, percent) = (canary.pod, canary.percent);
+                console.line(format_args!(
+                    "pod {pod} serves {name} version {version} to {percent} % of the calls"
+                ));
+                console.remark(format_args!(
+                    "compare with `quorate model status {name}`, then run `quorate model promote {name}` or `quorate model rollback {name}`"
+                ));
+            }
             Some(version) => console.line(format_args!("pool {pool} serves {name} version {version}")),
             None => console.line(format_args!("pool {pool} does not serve {name}")),
         }
@@ -159,7 +186,7 @@ async fn follow(
 
 fn verdict(view: &DeploymentView, target: Option<u64>) -> Verdict {
     if target.is_some() && view.candidate == target {
-        Verdict::Pending
+        view.canary.as_ref().map_or(Verdict::Pending, |_| Verdict::Done)
     } else if view.stable != target {
         Verdict::Failed
     } else if matches!(view.state, DeploymentState::Syncing | DeploymentState::Unavailable) {
@@ -181,7 +208,7 @@ fn check(options: &DeployOptions, target: Option<u64>, last: Option<&DeploymentV
             format!("the change continues; follow it with `quorate model status {name}`"),
         ));
     };
-    if view.stable == target {
+    if verdict(view, target) == Verdict::Done {
         return Ok(());
     }
     let Some(failed) = view.failed.as_ref().filter(|failed| Some(failed.version) == target) else {

@@ -1,5 +1,6 @@
 //! `model status`.
 
+use quorate_api::inference::Outcomes;
 use quorate_output::time::moment;
 use quorate_output::{Console, Exit, Tone, table};
 use quorate_registry::client::Client;
@@ -21,6 +22,13 @@ pub(super) async fn run(console: Console, client: &Client, filter: &Filter) -> a
     }
     for it in status.deployments.iter().filter(|it| !it.detail.is_empty()) {
         console.line(format_args!("{}/{}: {}", it.pool, it.model, it.detail));
+        if let Some(canary) = &it.canary {
+            let rows = vec![
+                calls_row(it.candidate, "canary", canary.calls.canary),
+                calls_row(it.stable, "stable", canary.calls.stable),
+            ];
+            console.line(table(console, &["version", "calls", "errors", "mean latency"], rows));
+        }
     }
     if status.pods.is_empty() {
         console.line("no syncer reports");
@@ -43,6 +51,7 @@ pub(super) async fn run(console: Console, client: &Client, filter: &Filter) -> a
 fn deployment_row(it: &DeploymentView) -> Vec<(String, Tone)> {
     let (state, tone) = match it.state {
         DeploymentState::Serving => ("serving", Tone::Good),
+        DeploymentState::RollingOut if it.canary.is_some() => ("canary", Tone::Warning),
         DeploymentState::RollingOut => ("rolling out", Tone::Warning),
         DeploymentState::RolledBack => ("rolled back", Tone::Bad),
         DeploymentState::Syncing => ("syncing", Tone::Warning),
@@ -56,6 +65,21 @@ fn deployment_row(it: &DeploymentView) -> Vec<(String, Tone)> {
         number(it.stable),
         number(it.previous),
         (state.to_owned(), tone),
+    ]
+}
+
+fn calls_row(version: Option<u64>, role: &str, calls: Outcomes) -> Vec<(String, Tone)> {
+    let latency = calls
+        .latency()
+        .map(|mean| format!("{:.1} ms", mean.as_secs_f64() * 1000.0));
+    vec![
+        (format!("{} ({role})", version.unwrap_or_default()), Tone::Strong),
+        (calls.calls.to_string(), Tone::Plain),
+        (
+            format!("{} ({:.1} %)", calls.failed, calls.error_rate() * 100.0),
+            Tone::Plain,
+        ),
+        (latency.unwrap_or_else(|| "-".to_owned()), Tone::Plain),
     ]
 }
 

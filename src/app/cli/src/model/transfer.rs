@@ -15,7 +15,7 @@ use serde_json::json;
 pub(super) struct PushOptions {
     /// The model's name in inference requests
     name: String,
-    /// A directory with config.pbtxt, a numbered version directory and, optionally, samples.json
+    /// A directory with config.pbtxt, a numbered version directory and, optionally, samples.json; or one with an MLmodel file
     dir: PathBuf,
     /// The version directory to push, if DIR has several
     #[arg(long, value_name = "N")]

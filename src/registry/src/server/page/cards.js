@@ -3,7 +3,7 @@
 import { details, dim, el, rich, state, table, tone } from "./dom.js";
 
 const time = ms => el("span", { class: "time dim" }, new Date(ms).toLocaleString("sv"));
-const stateOf = deployment => deployment.state.replaceAll("_", " ");
+const stateOf = deployment => deployment.canary ? "canary" : deployment.state.replaceAll("_", " ");
 const listed = versions => Object.entries(versions).map(entry => entry.join(" ")).join(", ");
 const button = (label, dialog, { model, version, pool }) =>
   el("button", { type: "button", "data-dialog": dialog, "data-model": model, "data-version": version, "data-pool": pool }, label);
@@ -28,7 +28,17 @@ export function headline({ deployments, pods }) {
   ];
 }
 
+function comparison({ model, candidate, stable, canary }) {
+  const row = (version, { calls, failed, duration_us }) => [
+    version, calls, calls ? `${failed} (${(100 * failed / calls).toFixed(1)} %)` : "–",
+    calls > failed ? `${(duration_us / (calls - failed) / 1000).toFixed(1)} ms` : "–",
+  ];
+  const rows = [row(`${candidate} (canary)`, canary.calls.canary), row(`${stable} (stable)`, canary.calls.stable)];
+  return el("div", { class: "more" }, table([`Version of ${model}`, "Calls", "Errors", "Mean latency"], rows, "wide"));
+}
+
 function rollbackButton(it) {
+  if (it.canary) return [button("Promote", "promote", it), " ", button("Cancel", "cancel", it)];
   if (it.candidate) return button("Cancel", "cancel", it);
   return it.previous && !it.rejected.includes(it.previous) && button(`Roll back to ${it.previous}`, "rollback", it);
 }
@@ -45,7 +55,8 @@ export function poolCard(pool, status) {
     el("div", { class: "title" }, el("h2", {}, "Pool " + pool)),
     pods.length ? el("div", { class: "members" }, pods) : dim("No syncer reports."),
     el("div", { class: "more" }, deployments.length
-      ? table(["Model", "Version", "State", "Detail", ""], deployments, "wide") : dim("No model is deployed.")));
+      ? table(["Model", "Version", "State", "Detail", ""], deployments, "wide") : dim("No model is deployed.")),
+    status.deployments.filter(it => it.pool === pool && it.canary).map(comparison));
 }
 
 function marks({ model, version }, deployments) {

@@ -48,6 +48,11 @@ const DIALOGS = {
     body: () => ({ action: "rollback" }),
     preview: target => plan(`return to version ${deployment(target).previous}`, partners(target).map(model => `roll back ${model} with it`)),
   },
+  promote: {
+    title: "Promote the canary of",
+    body: () => ({ action: "promote" }),
+    preview: target => plan(`load and check version ${deployment(target).candidate} on the other pods, one at a time`),
+  },
   cancel: {
     title: "Cancel the rollout of",
     body: () => ({ action: "rollback" }),

@@ -5,7 +5,8 @@ import { capitalize } from "./format.js";
 
 function models(pod) {
   const all = Object.entries(pod.models).map(([name, version], at) =>
-    [at > 0 && ", ", version === null ? el("span", { class: "bad" }, `${name} (not served)`) : [name, " ", dim(version)]]);
+    [at > 0 && ", ", version === null ? el("span", { class: "bad" }, `${name} (not served)`) : [name, " ", dim(version)],
+      pod.failing?.includes(name) && el("span", { class: "bad" }, " (failing)")]);
   return all.length ? all : dim("none");
 }
 
