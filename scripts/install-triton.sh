@@ -3,14 +3,20 @@
 # NVIDIA's Python package contains the server, the Python backend and the local response cache.
 #
 #   --check-python   only tests whether a suitable Python is installed
+#   --old            installs Triton 2.36 (23.07) in ~/.cache/quorate-triton-old instead. It has one status for all failures
 #   --onnx           also installs what the model of `make demo-platform` needs
 set -euo pipefail
 
 # The backend was built for NumPy 1, which has no wheels for Python 3.13.
-readonly SERVER=(nvidia-pytriton==0.7.0 numpy==1.26.4)
+SERVER=(nvidia-pytriton==0.7.0 numpy==1.26.4)
 readonly CLIENT=(numpy==1.26.4 'tritonclient[http,grpc]==2.76.0')
 readonly ONNX=(numpy==1.26.4 onnxruntime==1.32.0 tokenizers==1.0.1 huggingface_hub==2.8.0)
-readonly PREFIX="$HOME/.cache/quorate-triton"
+PREFIX="$HOME/.cache/quorate-triton"
+PYTHONS='(3, 11), (3, 12)'
+if [ "${1:-}" = --old ]; then
+  SERVER=(nvidia-pytriton==0.4.0 numpy==1.26.4) PREFIX+=-old PYTHONS='(3, 11)'
+fi
+readonly SERVER PREFIX PYTHONS
 
 say() { printf 'setup: %s\n' "$*"; }
 die() {
@@ -28,7 +34,7 @@ pip_install() {
 is_suitable() { # PYTHON
   "$1" -c 'import ensurepip, os, sys, sysconfig
 library = "%s/libpython%s.so.1.0" % (sysconfig.get_config_var("LIBDIR"), sysconfig.get_python_version())
-sys.exit(not (sys.version_info[:2] in [(3, 11), (3, 12)] and os.path.exists(library)))' 2>/dev/null
+sys.exit(not (sys.version_info[:2] in ['"$PYTHONS"'] and os.path.exists(library)))' 2>/dev/null
 }
 
 find_python() {

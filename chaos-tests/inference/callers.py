@@ -4,11 +4,14 @@
 """
 
 import collections
+import contextlib
 import itertools
 import json
+import queue
 import sys
 import threading
 import time
+from http.client import HTTPConnection
 
 import numpy as np
 import tritonclient.grpc
@@ -62,12 +65,54 @@ class Caller:
         return round(float(self.infer(model, [number], **options)[0]) / number)
 
 
+class Streamer(Caller):
+    """Opens a stream for each call of a model that sends two responses."""
+
+    def factor(self, model):
+        number = next(numbers)
+        _, last = (self.over_grpc if self.channel else self.over_http)(model, number)
+        return round(last / number)
+
+    def over_http(self, model, number):
+        _, text = post(self.address, f"/v2/models/{model}/generate_stream", json.dumps({"IN": number}))
+        events = [json.loads(line.removeprefix("data:")) for line in text.splitlines() if line]
+        assert not any("error" in it for it in events), events
+        return [it["OUT"] for it in events]
+
+    def over_grpc(self, model, number):
+        if not hasattr(self.local, "streams"):
+            self.local.streams = self.package.InferenceServerClient(self.address)
+        client, responses = self.local.streams, queue.Queue()
+        client.start_stream(lambda result, error: responses.put(error or float(result.as_numpy("OUT")[0])))
+        try:
+            client.async_stream_infer(model, self.inputs([number]))
+            for _ in range(2):
+                if isinstance(response := responses.get(timeout=LIMIT_S), Exception):
+                    raise response
+                yield response
+        finally:
+            client.stop_stream()
+
+
+def post(address, path, body, decode=True):
+    with contextlib.closing(HTTPConnection(address, timeout=LIMIT_S)) as connection:
+        connection.request("POST", path, body)
+        response = connection.getresponse()
+        return response.status, response.read().decode() if decode else response.read()
+
+
+def streaming(urls):
+    """The URLs that can stream. Triton has done so over HTTP since 2.39."""
+    version = Caller(urls[0]).client.get_server_metadata()["version"]
+    return [url for url in urls if url.startswith("grpc") or tuple(map(int, version.split(".")[:2])) >= (2, 39)]
+
+
 class Load:
     """Calls a model from several threads for each URL while the context is open."""
 
-    def __init__(self, urls, model, threads=2, pause=0.02):
+    def __init__(self, urls, model, threads=2, pause=0.02, kind=Caller):
         self.model, self.pause, self.stop = model, pause, threading.Event()
-        self.calls = [(caller, []) for caller in map(Caller, urls) for _ in range(threads)]
+        self.calls = [(caller, []) for caller in map(kind, urls) for _ in range(threads)]
         self.threads = [threading.Thread(target=self.run, args=it, daemon=True) for it in self.calls]
 
     def run(self, caller, calls):
@@ -78,7 +123,7 @@ class Load:
 
     def advance(self, count=3):
         goals = [(calls, len(calls) + count) for _, calls in self.calls]
-        until("every caller gets responses", lambda: all(len(calls) >= goal for calls, goal in goals))
+        until(f"every caller of {self.model} gets responses", lambda: all(len(calls) >= goal for calls, goal in goals))
 
     def __enter__(self):
         for thread in self.threads:
@@ -99,11 +144,44 @@ class Load:
         """How often each factor and each error occurred."""
         return collections.Counter(result for result, _ in self.of(url))
 
+    def failures(self):
+        return sum(count for result, count in self.results().items() if type(result) is str)
+
     def longest(self, url=None):
         return max(seconds for _, seconds in self.of(url))
 
     def expect(self, *factors):
         assert set(self.results()) == set(factors), self.results().most_common(10)
+
+
+class BadClient(Caller):
+    """Sends the input 0, which its model rejects, and requests that Triton cannot parse."""
+
+    def factor(self, model):
+        if not self.channel:
+            assert post(self.address, f"/v2/models/{model}/infer", '{"inputs": [')[0] >= 400
+        assert isinstance(outcome(self.client.infer, model, self.inputs([1], "WRONG")), Exception)
+        assert isinstance(outcome(self.infer, model, [0]), Exception)
+        return 0
+
+
+class PinnedBadClient(Caller):
+    """Sends the input 0 in one endless sequence, or in one stream."""
+
+    def factor(self, model):
+        starts = not hasattr(self.local, "id")
+        if starts:
+            self.local.id, self.local.responses = next(numbers), queue.Queue()
+        step = {"sequence_id": self.local.id, "sequence_start": starts}
+        if not self.channel:
+            assert isinstance(outcome(self.infer, model, [0], **step), Exception)
+            return 0
+        if starts:
+            responses = self.local.responses
+            self.client.start_stream(lambda result, error: responses.put(error or result))
+        self.client.async_stream_infer(model, self.inputs([0]), **step)
+        assert "bad input" in str(error := self.local.responses.get(timeout=LIMIT_S)), error
+        return 0
 
 
 if __name__ == "__main__":

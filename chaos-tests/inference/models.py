@@ -15,6 +15,21 @@ def log(path):
     with open(path, "a") as file:
         print(os.getppid(), file=file)
 
+def fail(text):
+    return pb.InferenceResponse([], pb.TritonError(text))
+
+def faulty(folder, y):
+    has = lambda fault: any(os.path.exists(f"{{folder}}/{{fault}}{{pid}}") for pid in (os.getpid(), os.getppid()))
+    while has("hang"):
+        time.sleep(0.1)
+    return fail("CUDA error: an illegal memory access was encountered") if has("fail") else y
+
+def stream(request, ys):
+    sender = request.get_response_sender()
+    for y in ys[:-1]:
+        sender.send(respond(y))
+    sender.send(respond(ys[-1]), flags=pb.TRITONSERVER_RESPONSE_COMPLETE_FINAL)
+
 def respond(y):
     return y if isinstance(y, pb.InferenceResponse) else pb.InferenceResponse([pb.Tensor("OUT", y)])
 
@@ -24,8 +39,12 @@ class TritonPythonModel:
 
     def execute(self, requests):
         inputs = [pb.get_input_tensor_by_name(request, "IN").as_numpy() for request in requests]
-        return [respond({expression}) for x in inputs]
+        {body}
 """
+UNARY = "return [respond({}) for x in inputs]"
+STREAMING = "[stream(request, {}) for request, x in zip(requests, inputs)]"
+DECOUPLED = "model_transaction_policy {decoupled: true}"
+NEVER = 'parameters {key: "quorate.retry" value {string_value: "never"}}'
 CACHED = "response_cache {enable: true}"
 SEQUENCES = "sequence_batching {max_sequence_idle_microseconds: 60000000 oldest {max_candidate_sequences: 64}}"
 # The factor is the process id of Triton.
@@ -33,8 +52,12 @@ WHO = "x * os.getppid()"
 
 
 def python(expression, config="", at_load="pass", instances=1):
+    """A decoupled model's `expression` lists its responses.
+
+    With `faulty(FOLDER, y)`, a file `failPID` or `hangPID` in FOLDER breaks that worker, or that whole Triton.
+    """
     group = f"instance_group [{{kind: KIND_CPU count: {instances}}}]"
-    program = PROGRAM.format(expression=expression, at_load=at_load)
+    program = PROGRAM.format(body=(STREAMING if DECOUPLED in config else UNARY).format(expression), at_load=at_load)
     return {"config.pbtxt": f'backend: "python"\n{TENSORS}{group}\n{config}\n', "1/model.py": program}
 
 
@@ -48,9 +71,24 @@ def ensemble(*members, version=-1):
     return {"config.pbtxt": f'platform: "ensemble"\n{TENSORS}ensemble_scheduling {{step [{steps}]}}'}
 
 
-def sample(factor):
+def queue_timeout(seconds):
+    policy = f"timeout_action: REJECT default_timeout_microseconds: {round(seconds * 1e6)}"
+    return f"dynamic_batching {{default_queue_policy {{{policy}}}}}"
+
+
+def request(*factors):
+    """A sample request with the responses that it expects."""
     inputs = [{"name": "IN", "datatype": "FP32", "shape": [1], "data": [1]}]
-    return {"samples.json": json.dumps([{"inputs": inputs, "outputs": [{"name": "OUT", "data": [factor]}]}])}
+    responses = [[{"name": "OUT", "data": [factor]}] for factor in factors]
+    return {"inputs": inputs} | ({"responses": responses} if len(factors) > 1 else {"outputs": responses[0]})
+
+
+def sample(*factors):
+    return {"samples.json": json.dumps([request(*factors)])}
+
+
+def sequence_sample(*factors):
+    return {"samples.json": json.dumps([{"steps": [request(factor) for factor in factors]}])}
 
 
 def write(folder, files):

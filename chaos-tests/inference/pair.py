@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import shutil
 import socket
 import subprocess
 import sys
@@ -11,7 +12,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 import models
-from callers import LIMIT_S, until
+from callers import LIMIT_S, Caller, until
 
 PORTS = ["http", "grpc", "metrics"]
 
@@ -71,8 +72,13 @@ class Pair(contextlib.ExitStack):
         options += [f"--{name}-address=127.0.0.1" for name in ports]
         options += [f"--model-repository={self.folder}/models", "--model-control-mode=explicit", "--load-model=*"]
         options += ["--strict-readiness=false", "--cache-config=local,size=1048576"]
-        return self.spawn(Path(sys.executable).with_name("tritonserver"), *options)
+        return self.spawn(shutil.which("tritonserver") or Path(sys.executable).with_name("tritonserver"), *options)
 
     def total(self, counter):
         lines = get(self.admin, "/metrics").splitlines()
         return sum(int(it.split()[-1]) for it in lines if it.startswith(f"quorate_router_inference_{counter}_total"))
+
+    def until_both_serve(self, model):
+        """`model` must answer with the process id of its Triton."""
+        caller, pids = Caller(self.urls[1]), {it.pid for it in self.tritons}
+        until("both serve", lambda: {caller.factor(model) for _ in range(20)} == pids)

@@ -1,41 +1,12 @@
 """`rollouts.py SCENARIO LAB`: faults and rollouts in a lab with two Tritons, seen through its inference route."""
 
-import json
 import os
 import signal
-import subprocess
 import sys
-import tempfile
-from pathlib import Path
 
 from callers import Caller, Load, outcome, until
-from models import CACHED, SEQUENCES, ensemble, python, sample, write
-
-LAB = Path(sys.argv[2])
-INVENTORY = json.loads((LAB / "lab.json").read_text())
-ROUTE = [f"{name}://{INVENTORY['routers'][0][f'inference_{name}']}" for name in ["http", "grpc"]]
-DIRECT = [it["url"] for it in INVENTORY["platform"] if it.get("grpc")]
-
-
-def quorate(words, *more, codes=(0,)):
-    command = [os.environ["QUORATE"], "--lab", LAB, *words.split(), *more]
-    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120)
-    assert done.returncode in codes, f"{words}: exit {done.returncode}: {done.stdout}"
-    return done.stdout
-
-
-def push(name, *versions):
-    for files in versions:
-        quorate(f"model push {name}", write(Path(tempfile.mkdtemp(dir=LAB.parent)), files))
-
-
-def refused(words, *expected):
-    output = quorate(f"model {words}", codes=(1, 4))
-    assert all(text in output for text in expected), output
-
-
-def headline():
-    return quorate("status", codes=(0, 5)).replace("\n  ", " ").splitlines()[0]
+from lab import DIRECT, LAB, ROUTE, findings, headline, push, quorate, refused
+from models import CACHED, SEQUENCES, ensemble, python, sample
 
 
 def a_frozen_triton_fails_no_call():
@@ -54,7 +25,7 @@ def a_frozen_triton_fails_no_call():
     quorate("lab kill registry")
     until("the outage is the headline", lambda: headline().startswith("UNAVAILABLE: inference"))
     until("it is an event", lambda: "inference is unavailable" in quorate("events"))
-    until("the registry is a finding", lambda: "inference.registry_down" in quorate("doctor --json", codes=range(6)))
+    until("the registry is a finding", lambda: "inference.registry_down" in findings())
 
 
 def a_dead_worker_is_reloaded():
@@ -79,8 +50,7 @@ def a_dead_worker_is_reloaded():
         with Load(urls, called, threads=1) as load:
             os.kill(min(old), signal.SIGKILL)
             until("a new worker answers", lambda old=old: any(type(it) is int for it in set(load.results()) - old))
-        failures = sum(count for result, count in load.results().items() if type(result) is str)
-        assert urls == DIRECT or failures <= 1, load.results()
+        assert urls == DIRECT or load.failures() <= 1, load.results()
         before = before if model == "two" else None
 
 

@@ -8,8 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection
 
 import numpy as np
-from callers import LIMIT_S, Caller, Load, outcome, until
-from models import CACHED, SEQUENCES, WHO, python
+from callers import LIMIT_S, Caller, Load, outcome, post, streaming
+from models import CACHED, NEVER, SEQUENCES, WHO, ensemble, python
 from pair import Pair, get
 from tritonclient.utils import shared_memory
 
@@ -48,7 +48,7 @@ def calls_return_what_triton_returns(pair):
         # Triton itself answers the repeats with a success that has no outputs.
         assert all(isinstance(outcome(caller.infer, "cached", [0]), Exception) for _ in range(6))
         use_shared_memory(caller)
-    for verb in ["generate", "generate_stream"]:
+    for verb in ["generate", "generate_stream"] if pair.urls[0] in streaming(pair.urls) else []:
         connection = HTTPConnection(pair.listen["http"], timeout=LIMIT_S)
         connection.request("POST", f"/v2/models/double/{verb}", iter([b'{"IN":', b" 21}"]))
         assert b'"OUT":42.0' in connection.getresponse().read()
@@ -88,6 +88,13 @@ def calls_are_balanced_and_sequences_stay(pair):
             assert {
                 id: caller.factor("steps", sequence_id=id, **compressed(caller, algorithm)) for id in homes
             } == homes
+    # Triton's parser accepts more than JSON does.
+    for id, home in homes.items():
+        tensor = '{"name": "IN", "datatype": "FP32", "shape": [2], "data": [1, NaN]}'
+        outputs = '"outputs": [{"name": "OUT", "parameters": {"binary_data": true}}]'
+        body = f'{{"inputs": [{tensor}], {outputs}, "parameters": {{"sequence_id": {id}}}}}'
+        status, response = post(pair.listen["http"], "/v2/models/steps/infer", body, decode=False)
+        assert (status, np.frombuffer(response[-8:], np.float32)[0]) == (200, home), response
     send = open_stream(callers[1])
     (lost,) = {send("steps", sequence_id=99, sequence_start=not nth) for nth in range(20)}
     os.kill(lost, signal.SIGSTOP)
@@ -99,15 +106,16 @@ def calls_are_balanced_and_sequences_stay(pair):
 
 
 def a_crashing_or_unrepeatable_call_reaches_one_pod(pair):
-    log, never = pair.folder / "log", 'parameters {key: "quorate.retry" value {string_value: "never"}}'
+    log = pair.folder / "log"
     signals = f"(log('{log}'), os.kill(os.getppid(), int(x[0])), time.sleep(1), x)[-1]"
-    pair.start(who=python(WHO), signals=python(signals), once=python(signals, never))
+    pair.start(who=python(WHO), signals=python(signals), once=python(signals, NEVER), around=ensemble("once"))
     for caller in map(Caller, pair.urls):
         for model, number, error in [
             ("once", signal.SIGSTOP, "cannot be repeated"),
+            ("around", signal.SIGSTOP, "cannot be repeated"),
             ("signals", signal.SIGKILL, "crashed"),
         ]:
-            until("both serve", lambda caller=caller: len({caller.factor("who") for _ in range(20)}) == 2)
+            pair.until_both_serve("who")
             log.write_text("")
             assert error in str(result := outcome(caller.infer, model, [number])), result
             (victim,) = map(int, log.read_text().split())
