@@ -5,8 +5,8 @@ import signal
 import sys
 
 from callers import Caller, Load, outcome, until
-from lab import DIRECT, LAB, ROUTE, findings, headline, push, quorate, refused
 from models import CACHED, SEQUENCES, ensemble, python, sample
+from operate import DIRECT, LAB, ROUTE, findings, headline, push, quorate, refused
 
 
 def a_frozen_triton_fails_no_call():

@@ -6,8 +6,8 @@ import sys
 import time
 
 from callers import BadClient, Caller, Load, PinnedBadClient, Streamer, numbers, outcome, streaming, until
-from lab import DIRECT, LAB, ROUTE, ROUTERS, counter, findings, headline, push, quorate, refused
 from models import DECOUPLED, NEVER, SEQUENCES, WHO, python, queue_timeout, sample, sequence_sample
+from operate import DIRECT, LAB, ROUTE, ROUTERS, counter, findings, headline, push, quorate, refused
 
 URLS = [url for router in ROUTERS for url in router]
 FOLDER = LAB.parent
