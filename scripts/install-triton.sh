@@ -76,6 +76,8 @@ install_server() {
     # The backend ignores PYTHONPATH. It uses the packages of the first python3 on PATH.
     printf "export PATH=%q:\$PATH\n" "$PREFIX/bin"
     printf 'export LD_LIBRARY_PATH=%q\n' "$site/nvidia_pytriton.libs:$(query 'sysconfig.get_config_var("LIBDIR")')"
+    # Triton 2.36 numbers its shared memory from 1, so two servers on one machine would use the same.
+    [[ $PREFIX != *-old ]] || echo "set -- --backend-config=python,shm-region-prefix-name=triton_\$\$_ \"\$@\""
     printf 'exec %q --backend-directory=%q --cache-directory=%q "$@"\n' "$server/bin/tritonserver" "$server/backends" "$server/caches"
   } >"$PREFIX/bin/tritonserver"
   chmod +x "$PREFIX/bin/tritonserver"

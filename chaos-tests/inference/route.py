@@ -48,6 +48,8 @@ def calls_return_what_triton_returns(pair):
         # Triton itself answers the repeats with a success that has no outputs.
         assert all(isinstance(outcome(caller.infer, "cached", [0]), Exception) for _ in range(6))
         use_shared_memory(caller)
+        # That has tied its connection to one pod, and gRPC would share the connection with later channels.
+        caller.client.close()
     for verb in ["generate", "generate_stream"] if pair.urls[0] in streaming(pair.urls) else []:
         connection = HTTPConnection(pair.listen["http"], timeout=LIMIT_S)
         connection.request("POST", f"/v2/models/double/{verb}", iter([b'{"IN":', b" 21}"]))

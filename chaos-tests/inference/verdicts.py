@@ -128,7 +128,7 @@ def an_overloaded_model_with_side_effects_gets_only_its_clients_calls():
 
 
 def sequences_alternate_between_routers_during_a_rollout():
-    push("steps", python("x * 2", SEQUENCES), python("x * 3", SEQUENCES), python("x * 5", SEQUENCES))
+    push("steps", python("x * 2", SEQUENCES), python("x * 3", SEQUENCES))
     quorate("model deploy steps 1")
 
     class Alternating:
@@ -145,9 +145,12 @@ def sequences_alternate_between_routers_during_a_rollout():
             return factor
 
     with Load(ROUTE, "steps", threads=4, kind=Alternating) as load:
-        quorate("model deploy steps 2")
-        quorate("model deploy steps 3")
-    load.expect(2, 3, 5)
+        # A router that misses the last step of a sequence delays each pod's drain by `drain_s`.
+        quorate("model deploy steps 2 --no-wait")
+        until("one pod has it", lambda: 3 in load.results())
+        until("both have it", lambda: deployment("steps")["stable"] == 2)
+    load.expect(2, 3)
+    assert counter("ejections") == 0
 
 
 def share(model, factor):

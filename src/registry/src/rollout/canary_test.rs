@@ -70,7 +70,8 @@ fn a_canary_blocks_no_other_model_and_is_ended_by_its_pod() {
     let (mut site, rollout) = Site::with_canary();
     site.pool.deploy("another", 1, site.now).unwrap();
     site.round(&serving(1));
-    assert!(site.send("a", serving(2)).or(site.send("b", serving(1))).is_some());
+    let turns = [site.send("a", serving(2)), site.send("b", serving(1))];
+    assert_eq!(turns.iter().flatten().count(), 1);
     let outcome = failed(Cause::ErrorRate);
     let mut report = serving(2);
     report.rejections = vec![TrialResult { rollout, outcome }];

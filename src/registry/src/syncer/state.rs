@@ -153,6 +153,9 @@ impl State {
         let is_unchanged = |model: &String| serving.contains_key(model) && serving.get(model) == before.get(model);
         self.broken.retain(is_unchanged);
         self.routers.calls.retain(|model, _| is_unchanged(model));
+        for model in before.keys().filter(|model| !is_unchanged(model)) {
+            self.routers.forget_standings(model);
+        }
         self.samples.failed.retain(|model, _| is_unchanged(model));
         self.samples.passed.retain(|model, _| is_unchanged(model));
         // The registry ignores this once the rollout is over. Until then it keeps the version from further pods.

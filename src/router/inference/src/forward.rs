@@ -286,6 +286,7 @@ impl<'a> ForwardedCall<'a> {
             ResponseClass::Stopping if has_not_run && self.call.sequence.is_none_or(|it| it.starts) => {
                 return Next::Redirect;
             }
+            ResponseClass::NotFound if has_not_run && self.may_be_stopping(assignment) => return Next::Redirect,
             ResponseClass::NotFound => is_safe || self.labels.model.is_empty(),
             ResponseClass::Stopping | ResponseClass::Unavailable | ResponseClass::CachedFailure => is_safe,
             ResponseClass::DeadWorker(_) => is_safe && was_dead,
@@ -295,6 +296,14 @@ impl<'a> ForwardedCall<'a> {
         } else {
             Next::Respond
         }
+    }
+
+    /// Before 24.04, a Triton that stops unloads its models while it still takes calls. Its next probe shows that.
+    fn may_be_stopping(&self, assignment: &PodAssignment) -> bool {
+        assignment.policy.has_one_status
+            && self.call.is_inference()
+            && self.call.sequence.is_none_or(|it| it.starts)
+            && Clock.now().since(self.waiting_since) < READ_WAIT
     }
 
     /// Whether there is a pod that the call has not tried.

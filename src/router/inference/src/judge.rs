@@ -88,6 +88,11 @@ impl<H> Table<H> {
         let record = pod.records.get_mut(model)?;
         // A stream's later requests reach the version that is loaded then.
         (record.version == attempt.version || attempt.call.kind == Kind::Stream).then_some(())?;
+        // The time that Triton took to refuse a request was no wait for the model.
+        if let (ResponseClass::Rejected | ResponseClass::UnknownSequence, Some(stall)) = (answer, &mut record.stall) {
+            let ticks = now.since(attempt.begun).as_millis() / TICK.as_millis();
+            stall.ticks = stall.ticks.saturating_sub(u32::try_from(ticks).unwrap_or(u32::MAX));
+        }
         if *answer == ResponseClass::Unavailable {
             self.tally(address, model, |tally| tally.declined += 1);
         } else if *answer == ResponseClass::Served {
@@ -275,13 +280,15 @@ fn note_stalls<H>(pod: &mut Pod<H>, now: Moment) {
                 && (progress_at.is_none_or(|at| at < attempt.begun)
                     || (attempt.call.kind != Kind::Stream && attempt.repeat_at.is_none()))
         };
-        if pod.in_flight.values().any(is_waiting) {
+        let waiting = pod.in_flight.values().filter(|attempt| is_waiting(attempt));
+        if let Some(begun) = waiting.map(|attempt| attempt.begun).min() {
             let stall = record.stall.get_or_insert_with(|| Stall {
                 since: now,
                 ticks: 0,
                 peers: Outcomes::default(),
             });
-            stall.ticks = stall.ticks.saturating_add(1);
+            // A tick can catch any request in flight, even one that is refused at once.
+            stall.ticks = stall.ticks.saturating_add((now.since(begun) >= TICK).into());
         }
     }
 }

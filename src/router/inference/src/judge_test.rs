@@ -302,3 +302,13 @@ fn calls_that_a_trusted_version_fails_do_not_go_to_the_other_version() {
         world.attempts
     );
 }
+
+#[test]
+fn requests_that_an_idle_pod_refuses_are_no_hang() {
+    let mut world = World::new(0, true, vec![caller(0.0, 0); 4]);
+    world.run(60, |port, _, rng| match port {
+        1 => (ResponseClass::UnknownSequence, rng.random_range(5..600)),
+        _ => (Served, 10),
+    });
+    assert_eq!(world.ejections, []);
+}
