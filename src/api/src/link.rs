@@ -189,6 +189,8 @@ pub enum FromSupervisor {
     SeaweedfsOrder(Box<seaweedfs::AgentOrder>),
     /// To the backup worker.
     BackupOrder(Box<backup::Order>),
+    /// To the backup worker, once a second: the time on which most hosts agree.
+    Time(quorate_model::UnixMillis),
 }
 
 impl RefusalCode {

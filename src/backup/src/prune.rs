@@ -9,7 +9,7 @@ use quorate_model::UnixMillis;
 use serde::{Deserialize, Serialize};
 
 use crate::mariadb::archive::Chain;
-use crate::repository::{BINLOG, DATA, Entry, Kind, Lineage, Manifest, SegmentRange};
+use crate::repository::{BINLOG, DATA, Entry, Kind, Lineage, Manifest, SegmentRange, order};
 use crate::seaweedfs::content::{ContentSet, OBJECTS};
 use crate::seaweedfs::{listing, unreadable_objects};
 use crate::{Context as _, Progress, Result};
@@ -24,6 +24,18 @@ pub struct Retention {
     pub keep: Duration,
     /// The fewest snapshots of each cluster, however old. One is always kept.
     pub minimum: usize,
+}
+
+impl Retention {
+    /// Also keeps as many snapshots as the schedule takes in the period, so that no clock that jumps ahead expires them.
+    #[must_use]
+    pub fn of_schedule(keep: Duration, minimum: usize, interval: Duration) -> Self {
+        let scheduled = keep.as_secs().checked_div(interval.as_secs()).unwrap_or_default();
+        Self {
+            keep,
+            minimum: minimum.max(usize::try_from(scheduled).unwrap_or(usize::MAX)),
+        }
+    }
 }
 
 /// What [`prune`] deleted, or would delete.
@@ -94,15 +106,22 @@ fn partition(snapshots: Vec<Snapshot>, retention: Retention, now: UnixMillis) ->
     let mut newer = BTreeMap::<(Kind, String), (usize, bool)>::new();
     // The newest snapshot without omissions may have the last copy of an object that has become unreadable.
     let mut has_complete = BTreeSet::new();
+    let mut times = BTreeMap::<(Kind, String), Vec<UnixMillis>>::new();
+    for Snapshot { manifest, .. } in &snapshots {
+        let cluster = times.entry((manifest.kind, manifest.cluster.clone()));
+        cluster.or_default().push(manifest.time);
+    }
+    let mut trusted = BTreeMap::from_iter(times.into_iter().map(|(key, times)| (key, order::trusted(&times))));
     snapshots.into_iter().rev().partition(|snapshot| {
         let manifest = &snapshot.manifest;
-        let (count, is_covered) = newer.entry((manifest.kind, manifest.cluster.clone())).or_default();
+        let cluster = (manifest.kind, manifest.cluster.clone());
+        let is_dated = trusted.get_mut(&cluster).and_then(Vec::pop) == Some(true);
+        let (count, is_covered) = newer.entry(cluster.clone()).or_default();
         let mut is_kept = !*is_covered || *count < retention.minimum;
         if snapshot.is_restorable {
-            is_kept |=
-                unreadable_objects(manifest) == 0 && has_complete.insert((manifest.kind, manifest.cluster.clone()));
+            is_kept |= unreadable_objects(manifest) == 0 && has_complete.insert(cluster);
             *count += 1;
-            *is_covered |= manifest.time <= start;
+            *is_covered |= is_dated && manifest.time <= start;
         }
         is_kept
     })

@@ -14,6 +14,7 @@ mod lineage;
 mod lineages;
 mod manifest;
 mod marker;
+pub(crate) mod order;
 mod root;
 mod segment;
 mod snapshot;

@@ -64,14 +64,14 @@ pub fn run(config: Config, process: ProcessInfo, shutdown: CancellationToken) ->
         let (reports, (sender, orders)) = (watch::Sender::new(None), mpsc::channel(ORDERS_MAX));
         let worker = config.id.clone();
         let hello = process.hello(config.tier.as_str().into(), Peer::Backup { worker });
-        for address in &config.supervisors {
+        for (index, address) in config.supervisors.iter().enumerate() {
             let own = tls.clone();
             let link = Link {
                 address: address.clone(),
                 hello: hello.clone(),
                 tls: tls.clone(),
                 reports: reports.subscribe(),
-                translate: Box::new(move |frame| receive(&own, frame)),
+                translate: Box::new(move |frame| receive(&own, index, frame)),
                 events: sender.clone(),
                 links_up: linked.clone(),
                 renewed: tls.changes(),
@@ -88,11 +88,15 @@ pub fn run(config: Config, process: ProcessInfo, shutdown: CancellationToken) ->
     })
 }
 
-fn receive(tls: &Tls, frame: FromSupervisor) -> Option<Order> {
+fn receive(tls: &Tls, supervisor: usize, frame: FromSupervisor) -> Option<Order> {
     match frame {
         FromSupervisor::BackupOrder(order) => Some(*order),
         FromSupervisor::Certificate(pem) => {
             tls.install_renewal(&pem);
+            None
+        }
+        FromSupervisor::Time(time) => {
+            crate::time::receive(supervisor, time);
             None
         }
         _ => None,

@@ -102,6 +102,19 @@ impl Clocks {
 
     /// A notice for each host whose clock differs. `unix` is this supervisor's wall clock at `now`.
     pub(crate) fn findings(&self, components: &Components, now: Moment, unix: UnixMillis) -> Vec<FindingView> {
+        let hosts = self.hosts(components, now, unix);
+        differing_hosts(&hosts).into_iter().map(finding).collect()
+    }
+
+    /// The time by the [reference] clock.
+    pub(crate) fn agreed_time(&self, components: &Components, now: Moment, unix: UnixMillis) -> UnixMillis {
+        let hosts = self.hosts(components, now, unix);
+        let offset = reference(&host_clocks(&hosts)).map_or(0, |(_, offset)| offset);
+        UnixMillis(unix.0.saturating_add_signed(offset))
+    }
+
+    /// The offsets of each host's processes from this supervisor's clock.
+    fn hosts(&self, components: &Components, now: Moment, unix: UnixMillis) -> BTreeMap<String, Vec<i64>> {
         let (me, own) = (Source::Component(components.me().clone()), difference(unix, now));
         let mut sources = self.state().offsets(own, now);
         sources.push((me, 0));
@@ -109,7 +122,7 @@ impl Clocks {
         for (source, offset) in sources {
             hosts.entry(source.host(components)).or_default().push(offset);
         }
-        differing_hosts(&hosts).into_iter().map(finding).collect()
+        hosts
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -211,26 +224,36 @@ const fn corrected_lag(lag_ms: u64, ahead_ms: i64) -> u64 {
     lag_ms.saturating_add_signed(ahead_ms.saturating_neg())
 }
 
-/// Describes each host that differs from the reference: the clock that most hosts agree with, or in a tie the one
-/// nearest to this supervisor's. `hosts` has the offsets of each host's processes from this supervisor's clock.
-fn differing_hosts(hosts: &BTreeMap<String, Vec<i64>>) -> Vec<String> {
-    // A process whose reports are all late seems to be behind, so the greatest offset speaks for its host.
-    let clocks: Vec<(&String, i64)> = hosts
+/// A process whose reports are all late seems to be behind, so the greatest offset speaks for its host.
+fn host_clocks(hosts: &BTreeMap<String, Vec<i64>>) -> Vec<(&String, i64)> {
+    hosts
         .iter()
         .filter_map(|(host, offsets)| Some((host, *offsets.iter().max()?)))
-        .collect();
-    let differs = |one: i64, other: i64| one.abs_diff(other) > OFFSET_MAX_MS;
-    let within = |offset: i64, ms: u64| clocks.iter().filter(|(_, it)| it.abs_diff(offset) <= ms).count();
-    let rank = |offset: i64| {
+        .collect()
+}
+
+fn within(clocks: &[(&String, i64)], offset: i64, ms: u64) -> usize {
+    clocks.iter().filter(|(_, it)| it.abs_diff(offset) <= ms).count()
+}
+
+/// The clock that most hosts agree with, or in a tie the one nearest to this supervisor's.
+fn reference<'a>(clocks: &[(&'a String, i64)]) -> Option<(&'a String, i64)> {
+    clocks.iter().copied().max_by_key(|(_, offset)| {
         (
-            within(offset, OFFSET_MAX_MS / 2),
+            within(clocks, *offset, OFFSET_MAX_MS / 2),
             std::cmp::Reverse(offset.unsigned_abs()),
         )
-    };
-    let Some(&(reference_host, reference)) = clocks.iter().max_by_key(|(_, offset)| rank(*offset)) else {
+    })
+}
+
+/// Describes each host that differs from the [reference].
+fn differing_hosts(hosts: &BTreeMap<String, Vec<i64>>) -> Vec<String> {
+    let clocks = host_clocks(hosts);
+    let differs = |one: i64, other: i64| one.abs_diff(other) > OFFSET_MAX_MS;
+    let Some((reference_host, reference)) = reference(&clocks) else {
         return Vec::new();
     };
-    let is_majority = within(reference, OFFSET_MAX_MS) * 2 > clocks.len();
+    let is_majority = within(&clocks, reference, OFFSET_MAX_MS) * 2 > clocks.len();
     let others = if is_majority { "most hosts" } else { reference_host };
     let describe = |(host, offset): &(&String, i64)| {
         let direction = if *offset > reference { "ahead of" } else { "behind" };

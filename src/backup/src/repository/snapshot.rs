@@ -6,12 +6,15 @@ use quorate_model::UnixMillis;
 use tokio::io::AsyncRead;
 
 use super::lineage::{escape, unescape};
+use super::order::{Choice, choose};
 use super::store::{from_json, to_json};
 use super::{Entry, Kind, Lineage, Manifest, StoredFile, sha256};
 use crate::time::timestamp;
 use crate::{Error, ErrorKind, Progress, Result, now, rfc3339};
 
 const SNAPSHOTS: &str = "snapshots";
+/// The record that lists the manifests' paths in the order of their commits.
+const ORDER: &str = "order";
 /// The directory of the snapshots' files.
 pub(crate) const DATA: &str = "data";
 /// For base backups and RDB files, whose speed is limited by compression.
@@ -90,9 +93,11 @@ impl Lineage {
             }
         }
         let content = to_json(manifest)?;
-        self.store()
-            .put(&self.path(&manifest_path(manifest, &content)), content)
-            .await
+        let path = manifest_path(manifest, &content);
+        let mut order = Vec::from_iter(Box::pin(self.catalog()).await?.into_iter().map(|entry| entry.path));
+        order.push(path.clone());
+        Box::pin(self.put_record(ORDER, &order)).await?;
+        self.store().put(&self.path(&path), content).await
     }
 
     /// Deletes a failed draft as far as possible. Pruning removes the rest.
@@ -123,7 +128,20 @@ impl Lineage {
     /// The last snapshot at or before `at`. If its manifest is damaged, this fails instead of choosing an older one.
     pub async fn latest(&self, kind: Kind, cluster: &str, at: Option<UnixMillis>) -> Result<Manifest> {
         let catalog = self.catalog_of(kind, cluster).await?;
-        let latest = catalog.iter().rfind(|entry| at.is_none_or(|at| entry.time <= at));
+        let times = Vec::from_iter(catalog.iter().map(|entry| entry.time));
+        let latest = match at.map(|at| choose(&times, at)) {
+            None => catalog.last(),
+            Some(Choice::None) => None,
+            Some(Choice::One(index)) => catalog.get(index),
+            Some(Choice::Ambiguous(candidates)) => {
+                let times = Vec::from_iter(times[candidates].iter().copied().map(rfc3339));
+                return Err(Error::invalid(format!(
+                    "a clock was wrong when a {kind} backup of {cluster:?} was taken near that time. Select one by passing \
+                     its exact time to --to-time; oldest first, they are {}",
+                    quorate_copy::sample(&times)
+                )));
+            }
+        };
         if let Some(entry) = latest {
             return self.load(entry).await;
         }
@@ -151,12 +169,26 @@ impl Lineage {
             .collect())
     }
 
-    /// All manifest files, oldest first.
+    /// All manifest files in the order of their commits. Only those of releases that did not record it are placed by their time.
     pub(crate) async fn catalog(&self) -> Result<Vec<CatalogEntry>> {
-        let mut catalog = self
+        let mut files = self
             .files(SNAPSHOTS, |entry: Entry| CatalogEntry::parse(&entry.name))
             .await?;
-        catalog.sort();
+        files.sort();
+        let order = match Box::pin(self.record::<Vec<String>>(ORDER)).await {
+            Err(error) if error.kind() == ErrorKind::Damaged => {
+                tracing::warn!(%error, "ordering the backups by their time");
+                None
+            }
+            order => order?,
+        };
+        let ranks: BTreeMap<String, usize> = order.into_iter().flatten().zip(0..).collect();
+        let (mut catalog, others): (Vec<_>, Vec<_>) = files.into_iter().partition(|it| ranks.contains_key(&it.path));
+        catalog.sort_by_key(|entry| ranks.get(&entry.path));
+        for entry in others {
+            let earlier = catalog.iter().rposition(|other| other.time <= entry.time);
+            catalog.insert(earlier.map_or(0, |at| at + 1), entry);
+        }
         Ok(catalog)
     }
 

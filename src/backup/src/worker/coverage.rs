@@ -15,6 +15,7 @@ use crate::{Result, seaweedfs};
 /// A summary of the lineage's manifests.
 #[derive(Debug)]
 pub(super) struct Catalog {
+    /// Oldest first.
     snapshots: BTreeMap<(Kind, String), Vec<Snapshot>>,
     /// Only other lineages have data. A scheduled backup of this tier would take their place as the default for a restore.
     pub(super) awaiting_restore: bool,
@@ -22,7 +23,7 @@ pub(super) struct Catalog {
     pub(super) scratch_bytes: Option<u64>,
 }
 
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug)]
 struct Snapshot {
     time: UnixMillis,
     bytes: u64,
@@ -50,7 +51,7 @@ impl Catalog {
 
     /// A warning if the cluster's newest snapshot lacks objects, or is about to outgrow the scratch space.
     pub(super) fn finding(&self, kind: Kind, cluster: &str) -> Option<Finding> {
-        let newest = self.snapshots.get(&(kind, cluster.to_owned()))?.iter().max()?;
+        let newest = self.snapshots.get(&(kind, cluster.to_owned()))?.last()?;
         if kind == Kind::Mariadb {
             return scratch_space(cluster, newest.bytes + SERVER_BYTES, self.scratch_bytes?);
         }
@@ -63,10 +64,7 @@ impl Catalog {
             .get(&(kind, cluster.to_owned()))
             .map(Vec::as_slice)
             .unwrap_or_default();
-        let (oldest, newest) = (
-            times.iter().map(|it| it.time).min(),
-            times.iter().map(|it| it.time).max(),
-        );
+        let (oldest, newest) = (times.first().map(|it| it.time), times.last().map(|it| it.time));
         // Without binlogs, nothing between two base backups is restorable.
         let from = if kind == Kind::Mariadb { newest } else { oldest };
         ClusterBackups {

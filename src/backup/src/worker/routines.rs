@@ -199,10 +199,11 @@ pub(super) async fn prune(job: &JobContext, dry_run: bool) -> Result<Done> {
     if spec.interval_s > 0 && spec.drill_interval_s > 0 {
         protected.extend(drilled(lineage).await?.into_values());
     }
-    let retention = Retention {
-        keep: DAY * spec.retention.keep_days,
-        minimum: spec.retention.keep as usize,
-    };
+    let retention = Retention::of_schedule(
+        DAY * spec.retention.keep_days,
+        spec.retention.keep as usize,
+        Duration::from_secs(spec.interval_s.into()),
+    );
     let pruned = crate::prune::prune(lineage, retention, &protected, now(), dry_run, &job.progress).await?;
     let verb = if dry_run { "would delete" } else { "deleted" };
     Ok(Done {

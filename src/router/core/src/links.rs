@@ -288,6 +288,7 @@ async fn receive(
                 | FromSupervisor::ProxyAddresses(_)
                 | FromSupervisor::RedisOrder(_)
                 | FromSupervisor::BackupOrder(_)
+                | FromSupervisor::Time(_)
                 | FromSupervisor::SeaweedfsOrder(_),
             ) => {
                 return LinkFailure::UnexpectedFrame;

@@ -30,6 +30,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(10);
 const RENEW_EVERY: Duration = Duration::from_hours(1);
 /// How often an agent is sent the other nodes' proxy addresses.
 const ADDRESSES_EVERY: Duration = Duration::from_secs(10);
+const TIME_EVERY: Duration = Duration::from_secs(1);
 
 /// The sources of a peer's outgoing messages. Only the newest value of each is sent.
 #[derive(Debug)]
@@ -115,7 +116,7 @@ pub(super) async fn run(
     // Both directions end together, so a frame that is cut off when the race ends does no harm.
     let mut race = FuturesUnordered::from_iter([
         read((cluster, peer), from, context).boxed(),
-        write(&to, cluster, &peer.name, sources).boxed(),
+        write(&to, cluster, &peer.name, sources, context).boxed(),
         renew(&to, renewal).boxed(),
         to.failed().boxed(),
         ended.boxed(),
@@ -191,7 +192,7 @@ fn is_from(peer: &PeerName, frame: &ToSupervisor) -> bool {
     role == peer.role && name == peer.name
 }
 
-async fn write(to: &Arc<FrameWriter>, cluster: &ClusterId, node: &str, sources: Sources) -> End {
+async fn write(to: &Arc<FrameWriter>, cluster: &ClusterId, node: &str, sources: Sources, context: &LinkContext) -> End {
     match sources {
         Sources::Orders {
             mut orders,
@@ -223,7 +224,10 @@ async fn write(to: &Arc<FrameWriter>, cluster: &ClusterId, node: &str, sources: 
         Sources::Maps(maps) => return publish(to, maps).await.map_or_else(End::from, |()| End::stopping()),
         Sources::Redis(orders) => return forward(to, node, orders, FromSupervisor::RedisOrder).await,
         Sources::Seaweedfs(orders) => return forward(to, node, orders, FromSupervisor::SeaweedfsOrder).await,
-        Sources::Backup(orders) => return forward(to, node, orders, FromSupervisor::BackupOrder).await,
+        Sources::Backup(orders) => tokio::select! {
+            end = forward(to, node, orders, FromSupervisor::BackupOrder) => return end,
+            Err(error) = tell_time(to, context) => return error.into(),
+        },
         Sources::Nothing => std::future::pending().await,
     }
     End::stopping()
@@ -248,6 +252,16 @@ async fn forward<O: Clone + PartialEq>(
         }
     }
     End::stopping()
+}
+
+/// Lets the backup worker date its backups even if its own clock is wrong.
+async fn tell_time(to: &FrameWriter, context: &LinkContext) -> Result<(), LinkError> {
+    let clocks = &context.rules.engines.clocks;
+    loop {
+        let time = clocks.agreed_time(&context.components, Clock.now(), Clock.unix());
+        send(to, Some(FromSupervisor::Time(time))).await?;
+        sleep(TIME_EVERY).await;
+    }
 }
 
 /// Sends a router the maps of the Redis Clusters.

@@ -90,8 +90,11 @@ impl Worker {
                         }
                     };
                     let receiving = async {
-                        while let Ok(FromSupervisor::BackupOrder(order)) = receive(&mut from).await {
-                            if order.instance == instance && order.supersedes(&orders.borrow()) {
+                        while let Ok(frame) = receive(&mut from).await {
+                            if let FromSupervisor::BackupOrder(order) = frame
+                                && order.instance == instance
+                                && order.supersedes(&orders.borrow())
+                            {
                                 orders.send_replace(*order);
                             }
                         }

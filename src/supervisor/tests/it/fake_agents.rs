@@ -167,6 +167,7 @@ impl Agent {
                             | FromSupervisor::Redis(_)
                             | FromSupervisor::RedisOrder(_)
                             | FromSupervisor::BackupOrder(_)
+                            | FromSupervisor::Time(_)
                             | FromSupervisor::SeaweedfsOrder(_) => {}
                         }
                     }

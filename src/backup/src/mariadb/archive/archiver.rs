@@ -19,6 +19,7 @@ use tokio::time::{sleep, timeout};
 use super::base::{self, Details};
 use super::chain::{Chain, Span, Window, merge};
 use super::connection::{Connection, Dialer, PIECE_BYTES, Topology};
+use super::offsets::Reading;
 use super::plan::Target;
 use super::point::Point;
 use super::segment::spool;
@@ -74,7 +75,7 @@ impl Tail {
     fn is_upgraded(&self) -> bool {
         self.base
             .zip(self.primary)
-            .is_some_and(|((taken, old), (seen, new))| old.series() < new.series() && taken.time < seen.time)
+            .is_some_and(|((taken, old), (seen, new))| old.series() < new.series() && taken.gtid.seq < seen.gtid.seq)
     }
 }
 
@@ -217,7 +218,7 @@ impl Archiver {
             None => self.dialer.primary().await?,
         };
         let epoch = connection.epoch;
-        let (reply, file) = self
+        let (reply, file, reading) = self
             .dialer
             .during(epoch, Box::pin(self.fetch(&mut connection, &head)))
             .await?;
@@ -228,7 +229,7 @@ impl Archiver {
                 // A failed upload may have been stored, and a repository that returns may have lost files.
                 let appended = self
                     .store
-                    .append(&head, file, complete_at)
+                    .append(&head, file, reading)
                     .await
                     .inspect_err(|_| self.stale.store(true, Ordering::SeqCst))?;
                 if !appended.jumps.is_empty() && tail.heads.len() > 1 {
@@ -263,11 +264,14 @@ impl Archiver {
         }
     }
 
-    async fn fetch(&self, connection: &mut Connection, head: &Head) -> Result<(Reply, File)> {
+    async fn fetch(&self, connection: &mut Connection, head: &Head) -> Result<(Reply, File, Option<Reading>)> {
+        let asked = now();
         let reply = connection.request(&Request::Binlog(head.position.clone())).await?;
+        let (answered, mut reading) = (now(), None);
         let (file, mut writer) = spool(&self.store.spool)?;
         let failed = || format!("cannot write a temporary file in {}", self.store.spool.display());
-        if let Reply::Binlog { mut bytes, .. } = reply {
+        if let Reply::Binlog { mut bytes, complete_at } = reply {
+            reading = complete_at.map(|clock| Reading { clock, asked, answered });
             while bytes > 0 {
                 let piece = connection.piece(bytes.min(PIECE_BYTES as u64) as usize).await?;
                 writer.write_all(&piece).await.with_context(failed)?;
@@ -275,7 +279,7 @@ impl Archiver {
             }
             writer.flush().await.with_context(failed)?;
         }
-        Ok((reply, file))
+        Ok((reply, file, reading))
     }
 
     async fn load(&self) -> Result<Tail> {

@@ -138,7 +138,8 @@ async fn receive(
                     return Ok(None);
                 }
             }
-            Reply::Finished { state, time } => return Ok(Some((state, time))),
+            // The node's own clock may be wrong.
+            Reply::Finished { state, .. } => return Ok(Some((state, crate::now()))),
             other => return Err(connection.unexpected(&other)),
         }
     }

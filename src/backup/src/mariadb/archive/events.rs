@@ -1,7 +1,7 @@
 //! Extracts heartbeats and destructive changes from the events of one transaction.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::Read as _;
 
@@ -58,6 +58,8 @@ pub(super) struct Removal {
     pub(super) schema: String,
     pub(super) statement: String,
     pub(super) rows: Option<u64>,
+    /// Foreign keys may have removed further rows, which the binlog does not show.
+    pub(super) cascades: bool,
 }
 
 #[derive(Debug)]
@@ -68,6 +70,19 @@ struct Table {
     widths: Vec<Width>,
     deleted: u64,
     updated: u64,
+    /// The tables that its deletes have locked for writing without logging a row.
+    cascades: BTreeSet<String>,
+}
+
+/// The tables of one statement in row format.
+///
+/// The server logs no row that a foreign key's action changes, but it logs a table map for each table that one could reach.
+#[derive(Debug, Default)]
+struct Statement {
+    /// A table occurs twice if it refers to itself.
+    mapped: Vec<TableId>,
+    changed: BTreeSet<TableId>,
+    deleted_from: BTreeSet<TableId>,
 }
 
 /// What one transaction did.
@@ -77,6 +92,7 @@ pub(super) struct Summary {
     with_removals: bool,
     tables: BTreeMap<TableId, Table>,
     statements: Vec<Removal>,
+    current: Statement,
     beat: Option<u64>,
 }
 
@@ -108,7 +124,8 @@ impl Summary {
             .map(UnixMillis)
     }
 
-    pub(super) fn removals(self) -> impl Iterator<Item = Removal> {
+    pub(super) fn removals(mut self) -> impl Iterator<Item = Removal> {
+        self.end_statement();
         let tables = self.tables.into_values().filter(|table| table.schema != "quorate");
         let changes = tables.flat_map(|table| {
             let name = qualified(&table.schema, &table.name);
@@ -116,11 +133,20 @@ impl Summary {
                 (ChangeKind::Delete, "DELETE FROM", table.deleted),
                 (ChangeKind::Update, "UPDATE", table.updated),
             ]
-            .map(|(kind, verb, rows)| Removal {
-                kind,
-                schema: table.schema.clone(),
-                statement: format!("{verb} {name}"),
-                rows: Some(rows),
+            .map(|(kind, verb, rows)| {
+                let cascades = kind == ChangeKind::Delete && !table.cascades.is_empty();
+                let children = quorate_copy::sample(&Vec::from_iter(table.cascades.iter().cloned()));
+                Removal {
+                    kind,
+                    schema: table.schema.clone(),
+                    statement: if cascades {
+                        format!("{verb} {name}, which may cascade to {children}")
+                    } else {
+                        format!("{verb} {name}")
+                    },
+                    rows: Some(rows),
+                    cascades,
+                }
             })
         });
         self.statements
@@ -128,10 +154,30 @@ impl Summary {
             .chain(changes.filter(|change| change.rows != Some(0)))
     }
 
+    fn end_statement(&mut self) {
+        let Statement {
+            mut mapped,
+            mut changed,
+            deleted_from,
+        } = std::mem::take(&mut self.current);
+        mapped.retain(|id| !changed.remove(id));
+        let silent = mapped.iter().filter_map(|id| self.tables.get(id));
+        let names = Vec::from_iter(silent.map(|table| qualified(&table.schema, &table.name)));
+        for id in deleted_from {
+            if let Some(table) = self.tables.get_mut(&id) {
+                table.cascades.extend(names.iter().cloned());
+            }
+        }
+    }
+
     fn add_table(&mut self, event: RawEvent<'_>) -> Option<()> {
         let map = event
             .table_map()
             .filter(|map| self.with_removals || is_heartbeat(map))?;
+        if !self.current.changed.is_empty() {
+            self.end_statement();
+        }
+        self.current.mapped.push(map.id);
         self.tables.entry(map.id).or_insert_with(|| Table {
             schema: printable(map.schema),
             name: printable(map.table),
@@ -139,6 +185,7 @@ impl Summary {
             widths: widths(map.columns).unwrap_or_default(),
             deleted: 0,
             updated: 0,
+            cascades: BTreeSet::new(),
         });
         Some(())
     }
@@ -152,6 +199,7 @@ impl Summary {
             schema: printable(schema),
             statement: printable(start),
             rows: None,
+            cascades: false,
         });
         Some(())
     }
@@ -159,6 +207,10 @@ impl Summary {
     fn add_rows(&mut self, change: Change, body: &[u8], compressed: bool) -> Option<()> {
         let event = RowsEvent::parse(body).ok()?;
         let table = self.tables.get_mut(&event.table)?;
+        self.current.changed.insert(event.table);
+        if change == Change::Delete {
+            self.current.deleted_from.insert(event.table);
+        }
         if change
             == if table.is_heartbeat {
                 Change::Delete

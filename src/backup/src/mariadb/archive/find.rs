@@ -9,14 +9,17 @@ use quorate_model::mariadb::Gtid;
 use serde::{Deserialize, Serialize};
 
 use super::chain::Chain;
-use super::events::{ChangeKind, Removal};
+use super::events::ChangeKind;
 use super::segment::{Scanner, blocking, downloads, locate_all};
+use super::store::offsets;
 use crate::mariadb::restore::STAGING_PREFIX;
 use crate::repository::Lineage;
 use crate::{Progress, Result};
 
 /// The segments that are located at a time: about a day of them.
 const SEGMENTS_PER_LISTING: usize = 20_000;
+/// The most small deletes that are listed because they may cascade.
+const CASCADES_MAX: usize = 100;
 
 /// What to list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,7 +30,7 @@ pub struct Filter {
     pub until: Option<UnixMillis>,
     /// The rows that one transaction must delete or update in a table.
     pub min_rows: u64,
-    /// The maximum number of changes.
+    /// The maximum number of changes, apart from small deletes that may cascade.
     pub limit: usize,
 }
 
@@ -59,6 +62,39 @@ pub struct Found {
     pub truncated: bool,
 }
 
+/// The matches of some segments, oldest first. Each list has at most one more than its limit.
+#[derive(Default)]
+struct Matches {
+    changes: VecDeque<Change>,
+    /// The deletes that match only because they may cascade. Applications make many, which must not hide the others.
+    cascades: VecDeque<Change>,
+}
+
+impl Matches {
+    fn add_older(&mut self, older: Self, limit: usize) {
+        for (own, mut older, limit) in [
+            (&mut self.changes, older.changes, limit),
+            (&mut self.cascades, older.cascades, CASCADES_MAX),
+        ] {
+            // Segments can overlap.
+            older.retain(|change| own.iter().all(|newer| newer.gtid != change.gtid));
+            let room = (limit + 1).saturating_sub(own.len());
+            older.into_iter().rev().take(room).for_each(|it| own.push_front(it));
+        }
+    }
+
+    fn newest(self, limit: usize) -> Found {
+        let mut found = Found::default();
+        for (list, limit) in [(self.changes, limit), (self.cascades, CASCADES_MAX)] {
+            let excess = list.len().saturating_sub(limit);
+            found.truncated |= excess > 0;
+            found.changes.extend(list.into_iter().skip(excess));
+        }
+        found.changes.sort_by_key(|change| change.before.seq);
+        found
+    }
+}
+
 /// Reads the archive backwards until it has enough matches.
 pub async fn find(
     lineage: &Lineage,
@@ -67,73 +103,64 @@ pub async fn find(
     spool_dir: &Path,
     progress: &Progress,
 ) -> Result<Found> {
-    let filter = *filter;
+    let (filter, offsets) = (*filter, offsets(lineage, cluster).await?);
     let mut segments = Chain::load(lineage, cluster).await?.segments;
     segments.retain(|segment| {
         filter.since.is_none_or(|since| segment.to >= since) && filter.until.is_none_or(|until| segment.from <= until)
     });
-    let mut changes: Vec<Change> = Vec::new();
-    while changes.len() <= filter.limit && !segments.is_empty() {
+    let mut matches = Matches::default();
+    while matches.changes.len() <= filter.limit && !segments.is_empty() {
         let newest = segments.split_off(segments.len().saturating_sub(SEGMENTS_PER_LISTING));
         let mut files = locate_all(lineage, cluster, &newest).await?;
         files.reverse();
         progress.step(format!("searching the binlogs of {cluster}"));
         let mut scanners = downloads(lineage, files, spool_dir, progress);
-        while changes.len() <= filter.limit
-            && let Some(scanner) = scanners.try_next().await?
+        while matches.changes.len() <= filter.limit
+            && let Some(mut scanner) = scanners.try_next().await?
         {
-            let mut older = blocking(move || search(scanner, filter)).await?;
-            // Segments can overlap.
-            older.retain(|change| changes.iter().all(|newer| newer.gtid != change.gtid));
-            changes.extend(older.into_iter().rev());
+            scanner.offsets = offsets.clone();
+            matches.add_older(blocking(move || search(scanner, filter)).await?, filter.limit);
         }
     }
-    let truncated = changes.len() > filter.limit;
-    changes.truncate(filter.limit);
-    changes.reverse();
-    Ok(Found { changes, truncated })
+    Ok(matches.newest(filter.limit))
 }
 
-/// The last matches of one segment: at most one more than the limit.
-fn search(mut scanner: Scanner, filter: Filter) -> Result<VecDeque<Change>> {
+/// The last matches of one segment. A step of the clock hides nothing that follows it.
+fn search(mut scanner: Scanner, filter: Filter) -> Result<Matches> {
     scanner.with_removals = true;
-    let mut changes = VecDeque::new();
+    let (mut matches, mut has_begun) = (Matches::default(), false);
     while let Some(entry) = scanner.read()? {
+        if let Some((beat, since)) = entry.heartbeat.zip(filter.since) {
+            has_begun |= beat >= since;
+            if !has_begun {
+                matches = Matches::default();
+            }
+        }
         if filter.until.is_some_and(|until| scanner.clock > until) {
-            break;
+            continue;
         }
-        if entry
-            .heartbeat
-            .zip(filter.since)
-            .is_some_and(|(beat, since)| beat < since)
-        {
-            changes.clear();
-        }
-        for Removal {
-            kind,
-            schema,
-            statement,
-            rows,
-        } in entry.summary.removals()
-        {
+        for removal in entry.summary.removals() {
             // Restores drop their own staging schemas.
-            let is_own = statement.contains(STAGING_PREFIX) && !statement.starts_with("RENAME");
-            if is_own || rows.is_some_and(|rows| rows < filter.min_rows) {
-                continue;
+            let is_own = removal.statement.contains(STAGING_PREFIX) && !removal.statement.starts_with("RENAME");
+            let (list, limit) = match removal.rows {
+                _ if is_own => continue,
+                Some(rows) if rows < filter.min_rows && removal.cascades => (&mut matches.cascades, CASCADES_MAX),
+                Some(rows) if rows < filter.min_rows => continue,
+                _ => (&mut matches.changes, filter.limit),
+            };
+            if list.len() > limit {
+                list.pop_front();
             }
-            if changes.len() > filter.limit {
-                changes.pop_front();
-            }
-            changes.push_back(Change {
+            list.push_back(Change {
                 time: scanner.clock,
                 gtid: entry.transaction.gtid,
                 before: entry.previous,
-                kind,
-                schema,
-                statement,
-                rows,
+                kind: removal.kind,
+                schema: removal.schema,
+                statement: removal.statement,
+                rows: removal.rows,
             });
         }
     }
-    Ok(changes)
+    Ok(matches)
 }

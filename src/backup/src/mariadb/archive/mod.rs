@@ -9,9 +9,13 @@
 mod archiver;
 mod base;
 mod chain;
+#[cfg(test)]
+mod clock_test;
 mod connection;
 mod events;
 mod find;
+mod lookup;
+mod offsets;
 mod plan;
 mod point;
 mod rows;
@@ -19,6 +23,7 @@ mod segment;
 #[cfg(test)]
 mod server_test;
 mod store;
+mod timeline;
 
 pub use archiver::{ArchiveState, Archiver};
 pub use base::BASE_FILE;

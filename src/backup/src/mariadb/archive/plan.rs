@@ -10,10 +10,11 @@ use quorate_model::mariadb::{Gtid, GtidSet, HISTORY_DOMAIN};
 
 use super::base::Details;
 use super::chain::{Chain, Span};
+use super::lookup::Segments;
 use super::point::Point;
-use super::segment::{Scanner, Splicer, blocking, download, downloads, locate, locate_all};
-use super::store::Index;
-use crate::repository::{Kind, Lineage, Manifest, Segment, SegmentRange};
+use super::segment::{Splicer, blocking, downloads};
+use super::store::offsets;
+use crate::repository::{Kind, Lineage, Manifest, Segment};
 use crate::scratch_space::SERVER_BYTES;
 use crate::{Context as _, Error, ErrorKind, Progress, Result, rfc3339};
 
@@ -131,15 +132,29 @@ async fn select(
         Box::pin(lineage.latest(Kind::Mariadb, cluster, None)).await?;
     }
     let outside = || outside_windows(&chain, cluster, target);
+    let source = Segments {
+        lineage,
+        cluster,
+        offsets: offsets(lineage, cluster).await?,
+        spool_dir,
+        progress,
+    };
+    let timed = match target {
+        Target::Time(time) => Box::pin(source.at_time(&chain.segments, time)).await?,
+        Target::Latest | Target::Gtid(_) => None,
+    };
     let span = *chain
         .spans
         .iter()
-        .rfind(|span| holds(span, target))
+        .rfind(|span| timed.map_or_else(|| holds(span, target), |point| span.contains(point.gtid)))
         .ok_or_else(outside)?;
     let oldest = span.base.ok_or_else(outside)?;
     let through = |seq: u64| chain.segments.partition_point(|segment| segment.last.seq <= seq);
     let segments = &chain.segments[through(span.start.gtid.seq)..through(span.end.gtid.seq)];
-    let found = Box::pin(resolve(lineage, cluster, segments, target, spool_dir, progress)).await?;
+    let found = match target {
+        Target::Gtid(gtid) => Box::pin(source.at_gtid(segments, gtid)).await?,
+        Target::Latest | Target::Time(_) => timed,
+    };
     let point = match (target, found) {
         (Target::Gtid(gtid), _) if gtid == oldest.gtid => oldest,
         (Target::Gtid(_), found) => found.ok_or_else(|| {
@@ -157,26 +172,13 @@ async fn select(
     };
     let (base, manifest) = usable.last().ok_or_else(outside)?;
     let start = manifest.details::<Details>()?.position;
-    let mut needed = Vec::new();
-    if base.gtid != point.gtid {
-        let mut first = segments.partition_point(|segment| segment.last.seq <= base.gtid.seq);
-        let last = segments.partition_point(|segment| segment.last.seq < point.gtid.seq);
-        // With parallel replication, the base backup can be further behind in another domain.
-        while !start.covers(
-            &Index::read(lineage, cluster, *segments.get(first).ok_or_else(outside)?)
-                .await?
-                .before,
-        ) {
-            first = first.checked_sub(1).ok_or_else(outside)?;
-        }
-        needed = locate_all(lineage, cluster, segments.get(first..=last).ok_or_else(outside)?).await?;
-    }
+    let needed = Box::pin(source.between(segments, (base.gtid, &start), point.gtid)).await?;
     Ok(Plan {
         base: manifest.clone(),
         skipped,
         start: start.into(),
         target: point,
-        segments: needed,
+        segments: needed.ok_or_else(outside)?,
     })
 }
 
@@ -206,7 +208,8 @@ async fn skip_damaged(
 fn holds(span: &Span, target: Target) -> bool {
     match target {
         Target::Latest => true,
-        Target::Time(time) => (span.start.time.min(span.end.time)..=span.end.time).contains(&time),
+        // Any other time is found in a segment.
+        Target::Time(time) => time == span.end.time,
         Target::Gtid(gtid) => span.contains(gtid),
     }
 }
@@ -233,62 +236,4 @@ fn outside_windows(chain: &Chain, cluster: &str, target: Target) -> Error {
         "MariaDB cluster `{cluster}`: {target} is outside the restorable window. Choose --to-time or --to-gtid from {}{gap}",
         windows.join(", or from ")
     ))
-}
-
-/// Looks the target up in the segment that has it.
-async fn resolve(
-    lineage: &Lineage,
-    cluster: &str,
-    segments: &[SegmentRange],
-    target: Target,
-    spool_dir: &Path,
-    progress: &Progress,
-) -> Result<Option<Point>> {
-    match target {
-        Target::Latest => Ok(None),
-        Target::Time(time) => match segments.iter().find(|segment| segment.to >= time) {
-            None => Ok(None),
-            Some(segment) if segment.to == time => Ok(Some(Point {
-                time,
-                gtid: segment.last,
-            })),
-            Some(range) => {
-                let segment = &locate(lineage, cluster, *range).await?;
-                let scanner = download(lineage, segment, spool_dir, progress).await?;
-                let gtid = blocking(move || last_before(scanner, time)).await?;
-                Ok(Some(Point { time, gtid }))
-            }
-        },
-        Target::Gtid(gtid) => match segments.iter().find(|segment| segment.last.seq >= gtid.seq) {
-            None => Ok(None),
-            Some(range) => {
-                let segment = &locate(lineage, cluster, *range).await?;
-                let mut scanner = download(lineage, segment, spool_dir, progress).await?;
-                blocking(move || {
-                    while scanner.last != gtid && scanner.read()?.is_some() {}
-                    Ok((scanner.last == gtid).then_some(Point {
-                        time: scanner.clock,
-                        gtid,
-                    }))
-                })
-                .await
-            }
-        },
-    }
-}
-
-/// The last heartbeat up to `time`, and the transactions after it whose whole second precedes `time`. Clients can forge event
-/// timestamps, so those decide only between two heartbeats.
-fn last_before(mut scanner: Scanner, time: UnixMillis) -> Result<Gtid> {
-    let mut found = scanner.last;
-    while let Some(entry) = scanner.read()? {
-        let is_earlier = (scanner.clock.0 / 1000..time.0 / 1000).contains(&u64::from(entry.transaction.seconds));
-        if entry.heartbeat.is_some_and(|beat| beat > time) {
-            break;
-        }
-        if entry.heartbeat.is_some() || (is_earlier && entry.previous == found) {
-            found = scanner.last;
-        }
-    }
-    Ok(found)
 }

@@ -15,6 +15,7 @@ use quorate_model::UnixMillis;
 use quorate_model::mariadb::{Gtid, HISTORY_DOMAIN};
 
 use super::events::Summary;
+use super::offsets::Offsets;
 use crate::repository::{Lineage, Segment, SegmentRange};
 use crate::{Context as _, Error, Progress, Result};
 
@@ -109,6 +110,8 @@ pub(super) struct Scanner {
     pub(super) last: Gtid,
     /// The last heartbeat so far.
     pub(super) clock: UnixMillis,
+    /// Applied to the heartbeats.
+    pub(super) offsets: Offsets,
     /// Whether summaries include destructive changes.
     pub(super) with_removals: bool,
     name: String,
@@ -122,6 +125,7 @@ impl Scanner {
             reader: TransactionReader::new(file, Path::new(name)).map_err(|error| unreadable(name, &error))?,
             last: after,
             clock: from,
+            offsets: Offsets::default(),
             with_removals: false,
             name: name.to_owned(),
             end: 0,
@@ -151,7 +155,8 @@ impl Scanner {
         let mut heartbeat = None;
         if transaction.gtid.domain == HISTORY_DOMAIN {
             self.last = transaction.gtid;
-            heartbeat = summary.heartbeat(transaction.seconds);
+            let beat = summary.heartbeat(transaction.seconds);
+            heartbeat = beat.map(|beat| self.offsets.correct(self.last.seq, beat));
         }
         self.clock = heartbeat.unwrap_or(self.clock);
         self.end = transaction.bytes.end;

@@ -403,3 +403,56 @@ async fn find_counts_changed_rows_of_every_column_type_also_in_a_compressed_binl
         assert_eq!(newest.changes, found.changes[3..]);
     }
 }
+
+#[tokio::test]
+async fn a_clock_that_was_ahead_for_seconds_shortens_no_later_restore() {
+    const AHEAD_MS: u64 = 9 * 3_600_000;
+    // One segment for each heartbeat, or one for all. Neither has readings of the clock, like those of earlier releases.
+    for batch_bytes in [0, u64::MAX] {
+        let fixture = Fixture::start().await;
+        let base = fixture.base(0).await;
+        let statements = (1..=100).map(|id: u32| {
+            let error = if (2..18).contains(&id) { AHEAD_MS } else { 0 };
+            insert(id) + &heartbeat(u64::from(id) * 250 + error)
+        });
+        fixture.run(&String::from_iter(statements));
+        fixture.archive(&base, batch_bytes).await;
+        for (ms, rows) in [(25_000, 100), (10_100, 40)] {
+            assert_eq!(fixture.rows(Target::Time(time(ms))).await.unwrap().len(), rows);
+        }
+        let refusal = fixture.refusal(Target::Time(time(2000))).await;
+        assert!(refusal.contains("--to-gtid") && refusal.contains("0-1-"), "{refusal}");
+    }
+}
+
+#[tokio::test]
+async fn find_lists_a_small_delete_that_cascades() {
+    let fixture = Fixture::start().await;
+    let base = fixture.base(0).await;
+    fixture.run(
+        "USE app; CREATE TABLE log (id INT); CREATE TABLE plain (id INT PRIMARY KEY); \
+        CREATE TRIGGER logged AFTER DELETE ON plain FOR EACH ROW INSERT INTO log VALUES (1); \
+        CREATE TABLE restricted (plain INT REFERENCES plain (id)); \
+        CREATE TABLE child (id INT PRIMARY KEY, t INT REFERENCES t (id) ON DELETE CASCADE); \
+        CREATE TABLE tree (id INT PRIMARY KEY, up INT REFERENCES tree (id) ON DELETE CASCADE); \
+        INSERT INTO t VALUES (1); INSERT INTO plain VALUES (1); INSERT INTO tree VALUES (1, NULL), (2, 1); \
+        INSERT INTO child SELECT seq, 1 FROM seq_1_to_1000; \
+        BEGIN; DELETE FROM t WHERE id = 1; DELETE FROM plain WHERE id = 1; COMMIT; DELETE FROM tree WHERE id = 1;",
+    );
+    fixture.archive(&base, u64::MAX).await;
+    let (Store { lineage, spool, .. }, progress) = (&fixture.store, Progress::default());
+    let filter = Filter {
+        since: None,
+        until: None,
+        min_rows: 1000,
+        limit: 10,
+    };
+    let found = find(lineage, "main", &filter, spool, &progress).await.unwrap();
+    assert_eq!(
+        Vec::from_iter(found.changes.iter().map(|it| it.statement.as_str())),
+        [
+            "DELETE FROM `app`.`t`, which may cascade to `app`.`child`",
+            "DELETE FROM `app`.`tree`, which may cascade to `app`.`tree`"
+        ]
+    );
+}

@@ -6,10 +6,10 @@ use std::io::Seek as _;
 use std::path::PathBuf;
 
 use quorate_mariadb::archive::{EpochGap, GtidPosition};
-use quorate_model::UnixMillis;
 use quorate_model::mariadb::ServerVersion;
 use serde::{Deserialize, Serialize};
 
+use super::offsets::{Offsets, Reading};
 use super::point::Point;
 use super::segment::{Scanner, Splicer, blocking, download, locate, spool};
 use crate::repository::{Lineage, SegmentRange};
@@ -64,15 +64,15 @@ pub(super) struct Store {
 
 impl Store {
     /// Verifies and stores a binlog file that continues `head`.
-    pub(super) async fn append(
-        &self,
-        head: &Head,
-        mut file: File,
-        complete_at: Option<UnixMillis>,
-    ) -> Result<Appended> {
+    pub(super) async fn append(&self, head: &Head, mut file: File, reading: Option<Reading>) -> Result<Appended> {
         let copy = file.try_clone().context("cannot read a temporary file")?;
-        let start = head.clone();
-        let appended = blocking(move || inspect(copy, start, complete_at)).await?;
+        let (start, known) = (head.clone(), offsets(&self.lineage, &self.cluster).await?);
+        let mut learnt = known.clone();
+        let (appended, learnt) = blocking(move || Ok((inspect(copy, start, reading, &mut learnt)?, learnt))).await?;
+        if learnt != known {
+            tracing::warn!(cluster = %self.cluster, "the primary's clock has stepped against the tier's time; correcting the archive's times");
+            Box::pin(self.lineage.put_record(&format!("clock-{}", self.cluster), &learnt)).await?;
+        }
         // First, so that a base backup of a discarded tail never appears to lie within this segment.
         self.record_jumps(&appended.jumps).await?;
         let index = Index {
@@ -127,11 +127,16 @@ fn record_name(cluster: &str) -> String {
     format!("epochs-{cluster}")
 }
 
-fn inspect(file: File, head: Head, complete_at: Option<UnixMillis>) -> Result<Appended> {
+/// The errors of the primaries' clocks that the archiver has seen.
+pub(super) async fn offsets(lineage: &Lineage, cluster: &str) -> Result<Offsets> {
+    let name = format!("clock-{cluster}");
+    Ok(Box::pin(lineage.record(&name)).await?.unwrap_or_default())
+}
+
+fn inspect(file: File, head: Head, reading: Option<Reading>, offsets: &mut Offsets) -> Result<Appended> {
     let Head { point, mut position } = head;
     let mut scanner = Scanner::new(file, "from the primary", point.gtid, point.time)?;
-    let (mut from, mut to) = (point.time, point.time);
-    let mut jumps = Vec::new();
+    let (mut jumps, mut beats, mut ends_with_beat) = (Vec::new(), Vec::new(), false);
     while let Some(entry) = scanner.read()? {
         let gtid = entry.transaction.gtid;
         if position.includes(gtid) {
@@ -141,26 +146,18 @@ fn inspect(file: File, head: Head, complete_at: Option<UnixMillis>) -> Result<Ap
         }
         position.advance(gtid);
         jumps.extend(EpochGap::between(entry.previous, gtid));
-        to = entry
-            .heartbeat
-            .unwrap_or(UnixMillis(scanner.clock.0 + HEARTBEAT_GAP_MS));
-        if let Some(beat) = entry.heartbeat {
-            // The base backup of a lagging replica has older data than its time suggests.
-            from = from.min(UnixMillis(beat.0.saturating_sub(1)));
-        }
+        beats.extend(entry.heartbeat.map(|time| Point { time, gtid }));
+        ends_with_beat = entry.heartbeat.is_some();
     }
-    let end = Point {
-        time: complete_at.unwrap_or(to),
-        gtid: scanner.last,
+    let tail_ms = if ends_with_beat { 0 } else { HEARTBEAT_GAP_MS };
+    let range = offsets.date(point, &beats, scanner.last, reading, tail_ms);
+    let point = Point {
+        time: range.to,
+        gtid: range.last,
     };
     Ok(Appended {
-        range: SegmentRange {
-            after: point.gtid,
-            last: end.gtid,
-            from: from.min(end.time),
-            to: end.time,
-        },
-        head: Head { point: end, position },
+        range,
+        head: Head { point, position },
         jumps,
         version: scanner.reader.server_version(),
     })
