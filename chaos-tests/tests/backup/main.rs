@@ -11,6 +11,7 @@ mod objects;
 mod overwrite;
 mod recipes;
 mod redis_snapshots;
+mod related;
 mod revert;
 mod scenarios;
 mod schemas;

@@ -82,6 +82,7 @@ fn inject(tier: &Tier, fault: &str, job: &str, blocked: &str) {
 #[test]
 fn an_interrupted_overwrite_finishes_or_undoes_itself() {
     let faults = [
+        (LOCK, "worker", true),
         (BEFORE, "worker", true),
         (BEFORE, "cancel", false),
         (BEFORE, "abandon", false),
@@ -97,7 +98,7 @@ fn an_interrupted_overwrite_finishes_or_undoes_itself() {
 #[test]
 #[ignore = "needs the binary of a release in QUORATE_RELEASE: `make test-upgrade` builds it and runs this"]
 fn the_restore_journal_of_0_3_or_later_is_settled() {
-    for fault in [(BEFORE, "abandon", false), (AFTER, "worker", true)] {
+    for fault in [(UNLOCKED_RENAME, "abandon", false), (AFTER, "worker", true)] {
         let tier = Tier::up_with(&release().unwrap(), &["--mariadb", "2"]);
         let programs = tier.lab.dir().join("programs");
         interrupt(&tier, &[fault], || {
@@ -112,8 +113,24 @@ fn the_restore_journal_of_0_3_or_later_is_settled() {
 
 /// A statement that holds a lock, and the beginning of the restore's statement that waits for it.
 type Step = (&'static str, &'static str);
-const BEFORE: Step = ("SELECT * FROM shop.other", "RENAME TABLE `shop`");
+const LOCK: Step = ("SELECT * FROM shop.other", "LOCK TABLES");
+/// The holder waits at the lock, and then [moves on](block_rename).
+const BEFORE: Step = ("SELECT id FROM shop.other", "LOCK TABLES");
+/// In releases that took no lock.
+const UNLOCKED_RENAME: Step = ("SELECT * FROM shop.other", "RENAME TABLE `shop`");
 const AFTER: Step = ("SELECT shop.one()", "CREATE OR REPLACE%FUNCTION");
+
+/// Lets a restore that waits at its lock go on with `release`, and blocks its rename. That also renames the journal.
+pub(crate) fn block_rename(tier: &Tier, release: impl FnOnce()) -> (mysql_async::Conn, tokio::runtime::Runtime) {
+    let info = tier.lab.info().unwrap();
+    let staging =
+        tier.sql("SELECT table_schema FROM information_schema.tables WHERE table_name = 'quorate_restore_pending'");
+    let (runtime, mut holder) = connect(&info.routers[0].tunnel, "admin", &info.accounts["admin"].password);
+    let read = format!("BEGIN; SELECT id FROM {staging}.quorate_restore_pending");
+    runtime.block_on(holder.query_drop(read)).unwrap();
+    release();
+    (holder, runtime)
+}
 
 /// Blocks a restore at each step, calls `when_blocked`, injects the fault, and checks whether the tables end up restored.
 fn interrupt(tier: &Tier, faults: &[(Step, &str, bool)], when_blocked: impl Fn()) {
@@ -138,13 +155,18 @@ fn interrupt(tier: &Tier, faults: &[(Step, &str, bool)], when_blocked: impl Fn()
             "--no-wait",
         ])["job"]["id"]
             .to_string();
-        let blocked = connection(tier, step.1);
+        let mut blocked = connection(tier, step.1);
+        let next_holder = (step == BEFORE).then(|| {
+            let next = block_rename(tier, || runtime.block_on(holder.query_drop("COMMIT")).unwrap());
+            blocked = connection(tier, UNLOCKED_RENAME.1);
+            next
+        });
         if step == AFTER {
             tier.sql("INSERT INTO shop.other VALUES (5)");
         }
         when_blocked();
         inject(tier, fault, &job, &blocked);
-        drop((holder, runtime));
+        drop((holder, runtime, next_holder));
         let ended = tier.lab.run(&["job", "wait", &job, "--timeout", "120s"]).unwrap();
         assert_eq!(ended.status.success(), is_restored, "{step:?} {fault}: {ended:?}");
         until("the staging schemas are gone", || {

@@ -51,7 +51,7 @@ fn restore_with_late_clash(tier: &Tier, command: &[&str]) -> String {
         let locker = scope.spawn(|| tier.sql("BEGIN; SELECT id FROM shop.`it``ems`; DO SLEEP(90)"));
         let holder = connection(tier, "DO SLEEP");
         let restore = scope.spawn(|| tier.fails(command));
-        connection(tier, "RENAME TABLE `shop`");
+        connection(tier, "LOCK TABLES");
         tier.sql(&format!(
             "USE shop; CREATE TRIGGER stamp BEFORE DELETE ON prices FOR EACH ROW DO 1; KILL QUERY {holder}"
         ));

@@ -12,7 +12,7 @@ use super::access;
 use super::job_context::{Done, JobContext};
 use super::restore_order::{cluster, verb};
 use crate::mariadb::archive;
-use crate::mariadb::restore::{self, Outcome, Request, Selection, Settings, Source, Staged, Tier};
+use crate::mariadb::restore::{self, Outcome, Request, Resumed, Selection, Settings, Source, Staged, Tier};
 use crate::{Config, Result};
 
 /// The record of the last job that exchanged tables. It outlives the journal, until the supervisors have the result.
@@ -53,10 +53,13 @@ pub(super) async fn run(job: &JobContext, order: &Restore, selection: Selection)
         allow_changes: order.allow_changes,
         dry_run: order.dry_run,
     };
-    if !order.dry_run
-        && let Some(outcome) = resume(job, request, login).boxed().await?
-    {
-        return Ok(done(order, &conclude(job, request, login, outcome).await));
+    let Resumed { outcome, warnings } = if order.dry_run {
+        Resumed::default()
+    } else {
+        resume(job, request, login).boxed().await?
+    };
+    if let Some(outcome) = outcome {
+        return Ok(done(order, &conclude(job, request, login, outcome, &warnings).await));
     }
     drop(turn);
     let staged = job.progress.run(stage(job, order, request, login, settings)).await?;
@@ -66,15 +69,16 @@ pub(super) async fn run(job: &JobContext, order: &Restore, selection: Selection)
     let _turn = job.uninterrupted.acquire().await;
     job.progress.step("exchanging the tables");
     let outcome = staged.publish(login).boxed().await?;
-    Ok(done(order, &conclude(job, request, login, outcome).await))
+    Ok(done(order, &conclude(job, request, login, outcome, &warnings).await))
 }
 
-async fn resume(job: &JobContext, request: &Request, login: &Tier) -> Result<Option<Outcome>> {
-    if let Some(outcome) = restore::resume(Some(request), login).await? {
-        return Ok(Some(outcome));
+async fn resume(job: &JobContext, request: &Request, login: &Tier) -> Result<Resumed> {
+    let mut resumed = restore::resume(Some(request), login).await?;
+    if resumed.outcome.is_none() {
+        let last: Option<(JobId, Outcome)> = job.tier.lineage().await?.record(PUBLISHED).await?;
+        resumed.outcome = last.filter(|(id, _)| *id == job.id).map(|(_, outcome)| outcome);
     }
-    let last: Option<(JobId, Outcome)> = job.tier.lineage().await?.record(PUBLISHED).await?;
-    Ok(last.filter(|(id, _)| *id == job.id).map(|(_, outcome)| outcome))
+    Ok(resumed)
 }
 
 async fn stage(
@@ -108,7 +112,16 @@ async fn stage(
 }
 
 /// Records the success and drops the replaced tables. The restore stands even if that fails.
-async fn conclude(job: &JobContext, request: &Request, login: &Tier, mut outcome: Outcome) -> Outcome {
+async fn conclude(
+    job: &JobContext,
+    request: &Request,
+    login: &Tier,
+    mut outcome: Outcome,
+    warnings: &[String],
+) -> Outcome {
+    for warning in warnings {
+        outcome.warn(warning);
+    }
     // Records are not encrypted, so they hold no names.
     let record = (
         job.id,

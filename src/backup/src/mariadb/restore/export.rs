@@ -90,11 +90,6 @@ impl Export {
         for [name, kind, engine] in found {
             let table = Table::read(session, &staging, [selection.new_name(&name).to_owned(), kind, engine]).await?;
             let (quoted, has_rows) = (identifier(&table.name), !WITHOUT_ROWS.contains(&table.engine.as_str()));
-            if table.is_sequence() && !selection.is_copy() {
-                outcome.note(format!(
-                    "sequence {quoted} is rewound and can repeat values that other tables hold"
-                ));
-            }
             let mut loading = if has_rows {
                 Loading::plan(&table, session, live).await?
             } else {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use quorate_copy::{Session, alter_table, list};
+use quorate_copy::{Key, Session, alter_table, list};
 use quorate_sql::quote::{identifier, literal, qualified};
 use serde::{Deserialize, Serialize};
 
@@ -59,6 +59,22 @@ impl ForeignKey {
             }
         }
         Ok(keys.into_values().collect())
+    }
+
+    pub(super) fn child_key(&self) -> Key<'_> {
+        Key {
+            schema: &self.schema,
+            table: &self.table,
+            columns: &self.columns,
+        }
+    }
+
+    pub(super) fn parent_key(&self) -> Key<'_> {
+        Key {
+            schema: &self.parent_schema,
+            table: &self.parent,
+            columns: &self.parent_columns,
+        }
     }
 
     /// Drops the constraint and keeps its index.

@@ -3,6 +3,7 @@
 //! The statement that exchanges the tables also renames the journal, so its name tells whether to undo or to finish.
 
 use quorate_copy::{ErrorKind, Session};
+use quorate_model::UnixMillis;
 use quorate_model::backup::RestorePoint;
 use quorate_model::cluster::JobId;
 use quorate_sql::quote::{hex_upper, identifier};
@@ -28,11 +29,20 @@ pub(super) struct Journal {
     pub(super) staging: String,
     pub(super) swap: Swap,
     pub(super) outcome: Outcome,
+    /// Nothing was detached before this time. Earlier releases did not record it.
+    #[serde(default)]
+    pub(super) began: Option<UnixMillis>,
+}
+
+/// A swap that has been brought to an end.
+pub(super) enum Settled {
+    Finished(Journal),
+    Undone(Journal),
 }
 
 impl Journal {
     /// Stores the journal and runs the swap up to its commit point. Whatever the result, [`settle`] must follow.
-    pub(super) async fn commit(&self, session: &mut Session) -> Result<()> {
+    pub(super) async fn commit(&self, session: &mut Session, detached: &mut Option<UnixMillis>) -> Result<()> {
         let (staging, document) = (
             &self.staging,
             serde_json::to_vec(self).context("cannot encode the journal")?,
@@ -52,7 +62,15 @@ impl Journal {
             .run(format!("RENAME TABLE {draft} TO {staging}.{PENDING}"))
             .await?;
         let mark = format!("{staging}.{PENDING} TO {staging}.{COMMITTED}");
-        Ok(self.swap.commit(session, staging, Some(mark)).await?)
+        Ok(self.swap.commit(session, staging, Some(mark), detached).await?)
+    }
+
+    /// The outcome of a finished swap.
+    pub(super) fn conclude(mut self, detached: Option<UnixMillis>) -> Outcome {
+        if let Some(warning) = self.swap.unguarded(detached) {
+            self.outcome.warn(warning);
+        }
+        self.outcome
     }
 
     async fn load(session: &mut Session, staging: &str, table: &str) -> Result<Option<Self>> {
@@ -78,10 +96,10 @@ pub(super) async fn staging_schemas(session: &mut Session) -> Result<Vec<String>
     Ok(schemas)
 }
 
-/// Finishes a committed swap and returns its journal, or undoes a pending one and discards it.
-pub(super) async fn settle(session: &mut Session, staging: &str) -> Result<Option<Journal>> {
+/// Finishes a committed swap, or undoes a pending one and discards it.
+pub(super) async fn settle(session: &mut Session, staging: &str) -> Result<Option<Settled>> {
     if let Some(mut journal) = Journal::load(session, staging, COMMITTED).await? {
-        let omitted = run_patiently(session, &journal.swap, true).await.map_err(|error| {
+        let omitted = run_patiently(session, &journal, true).await.map_err(|error| {
             Error::failed(format!(
                 "the rows are restored, but not all definitions: {error}. Fix the cause and repeat the restore, or give up by dropping \
                  the database {staging}. The replaced tables are kept in {}",
@@ -89,25 +107,30 @@ pub(super) async fn settle(session: &mut Session, staging: &str) -> Result<Optio
             ))
         })?;
         omitted.iter().for_each(|note| journal.outcome.note(note));
-        return Ok(Some(journal));
+        return Ok(Some(Settled::Finished(journal)));
     }
     if let Some(journal) = Journal::load(session, staging, PENDING).await? {
-        run_patiently(session, &journal.swap, false).await.map_err(|error| {
+        run_patiently(session, &journal, false).await.map_err(|error| {
             Error::failed(format!(
                 "the live tables have their rows, but lack a trigger or foreign key: {error}. Fix the cause and repeat the restore, or \
                  give up by dropping the database {staging}"
             ))
         })?;
         discard(session, staging).await?;
+        return Ok(Some(Settled::Undone(journal)));
     }
     Ok(None)
 }
 
-async fn run_patiently(session: &mut Session, swap: &Swap, is_committed: bool) -> quorate_copy::Result<Vec<String>> {
-    let mut attempt = 1;
+async fn run_patiently(
+    session: &mut Session,
+    journal: &Journal,
+    is_committed: bool,
+) -> quorate_copy::Result<Vec<String>> {
+    let (swap, mut attempt) = (&journal.swap, 1);
     loop {
         let result = if is_committed {
-            swap.finish(session).await
+            swap.finish(session, &journal.staging).await
         } else {
             swap.undo(session).await.map(|()| Vec::new())
         };

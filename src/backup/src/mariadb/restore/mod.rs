@@ -6,6 +6,7 @@
 //!                                  └─► stage:          rehearsal ─► staging schema ─► comparison ─► swap
 //! ```
 
+mod counters;
 mod definitions;
 mod export;
 mod foreign_keys;
@@ -14,6 +15,7 @@ mod journal;
 mod load;
 mod publish;
 mod rehearsal;
+mod related;
 mod replay;
 mod scratch;
 mod selection;
@@ -24,7 +26,7 @@ mod virtual_indexes;
 mod writeback;
 
 pub use instance::{drill, into_directory};
-pub use publish::{Staged, clean_up, resume, stage};
+pub use publish::{Resumed, Staged, clean_up, resume, stage};
 pub(crate) use selection::is_retained;
 pub use selection::{STAGING_PREFIX, Selection};
 pub use types::{Outcome, Request, Settings, Source, Tier, Workspace};

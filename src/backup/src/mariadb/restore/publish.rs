@@ -4,31 +4,51 @@ use quorate_copy::{Session, filer_schemas, sample};
 use quorate_sql::quote::{identifier, literal};
 
 use super::export::Export;
-use super::journal::{self, Journal};
+use super::journal::{self, Journal, Settled};
 use super::rehearsal::rehearse;
 use super::scratch::Scratch;
 use super::selection::retained;
 use super::session::Writer;
 use super::swap::Swap;
-use super::{Outcome, Request, Source, Tier, load};
-use crate::{Context as _, Error, Progress, Result};
+use super::{Outcome, Request, Source, Tier, load, related};
+use crate::{Context as _, Error, Progress, Result, now};
 
-/// Finishes or undoes the restores that were interrupted. Returns the outcome if that completes `request`.
-pub async fn resume(request: Option<&Request>, tier: &Tier) -> Result<Option<Outcome>> {
-    let (mut writer, mut outcome) = (Writer::connect(tier).await?, None);
+/// What [`resume`] has found.
+#[derive(Debug, Default)]
+pub struct Resumed {
+    /// Present if it has completed the request.
+    pub outcome: Option<Outcome>,
+    /// When the other restores that it has ended left tables without their triggers or foreign keys.
+    pub warnings: Vec<String>,
+}
+
+/// Finishes or undoes the restores that were interrupted.
+pub async fn resume(request: Option<&Request>, tier: &Tier) -> Result<Resumed> {
+    let (mut writer, mut resumed) = (Writer::connect(tier).await?, Resumed::default());
     for staging in journal::staging_schemas(&mut writer.session).await? {
-        let Some(journal) = settle(&mut writer, &staging).await? else {
-            continue;
+        let is_requested = |journal: &Journal| {
+            request.is_some_and(|it| {
+                staging == it.selection.staging() && (journal.job == it.job || journal.point == it.point)
+            })
         };
-        if request
-            .is_some_and(|it| staging == it.selection.staging() && (journal.job == it.job || journal.point == it.point))
-        {
-            outcome = Some(journal.outcome);
-        } else {
-            journal::discard(&mut writer.session, &staging).await?;
+        let journal = match settle(&mut writer, &staging).await? {
+            None => continue,
+            Some(Settled::Finished(journal)) if is_requested(&journal) => {
+                let detached = journal.began;
+                resumed.outcome = Some(journal.conclude(detached));
+                continue;
+            }
+            Some(Settled::Finished(journal) | Settled::Undone(journal)) => journal,
+        };
+        if let Some(warning) = journal.swap.unguarded(journal.began) {
+            tracing::warn!(job = %journal.job, "a restore was interrupted: {warning}");
+            resumed
+                .warnings
+                .push(format!("job {} was interrupted: {warning}", journal.job));
         }
+        journal::discard(&mut writer.session, &staging).await?;
     }
-    Ok(outcome)
+    Ok(resumed)
 }
 
 /// Drops the replaced tables, once the caller has recorded that the restore succeeded.
@@ -54,18 +74,22 @@ impl Staged {
     }
 
     /// Exchanges the tables. It must run to its end; after a crash, [`resume`] takes over.
-    pub async fn publish(self, tier: &Tier) -> Result<Outcome> {
-        let mut writer = Writer::connect(tier).await?;
-        let committed = self.0.commit(&mut writer.session).await;
-        if let Some(journal) = settle(&mut writer, &self.0.staging).await? {
-            return Ok(journal.outcome);
+    pub async fn publish(mut self, tier: &Tier) -> Result<Outcome> {
+        let (mut writer, mut detached) = (Writer::connect(tier).await?, None);
+        self.0.began = Some(now());
+        let committed = Box::pin(self.0.commit(&mut writer.session, &mut detached)).await;
+        if let Some(Settled::Finished(journal)) = settle(&mut writer, &self.0.staging).await? {
+            return Ok(journal.conclude(detached));
         }
         let cause = committed.err().unwrap_or_else(|| Error::failed("the journal is gone"));
-        Err(cause).context("the live tables are unchanged, and the restore can be repeated")
+        Err(cause).context(self.0.swap.unguarded(detached).map_or_else(
+            || "the live tables are unchanged, and the restore can be repeated".to_owned(),
+            |warning| format!("the restore was undone and can be repeated, but {warning}"),
+        ))
     }
 }
 
-async fn settle(writer: &mut Writer<'_>, staging: &str) -> Result<Option<Journal>> {
+async fn settle(writer: &mut Writer<'_>, staging: &str) -> Result<Option<Settled>> {
     loop {
         let settled = Box::pin(journal::settle(&mut writer.session, staging)).await;
         if settled.is_ok() || !writer.has_reconnected().await {
@@ -88,11 +112,15 @@ pub async fn stage(source: &Source<'_>, request: &Request, tier: &Tier, progress
     .await?;
     let (scratch, mut live, staging) = (&mut scratch.session, tier.connect().await?, selection.staging());
     progress.step("rehearsing on the scratch server");
+    related::note_cascades(scratch, selection, &mut outcome).await?;
     let mut export = Box::pin(Export::prepare(scratch, &mut live, selection, &mut outcome)).await?;
     outcome.tables = export.tables.len() as u64;
     let mut swap = Box::pin(plan(scratch, &mut live, request, &mut export, &mut outcome)).await?;
     note_existing(&mut live, request, &export, &mut outcome).await?;
     if request.dry_run || check(&mut live, request, &outcome).await? == Destination::Published {
+        if request.dry_run {
+            related::note_orphans(scratch, &mut live, &staging, &swap, &mut outcome).await?;
+        }
         swap.keep_tables();
         for exported in export.tables.iter().filter(|it| it.has_rows) {
             outcome.rows += exported.table.count(scratch).await?;
@@ -107,7 +135,7 @@ pub async fn stage(source: &Source<'_>, request: &Request, tier: &Tier, progress
             if swap != Swap::plan(&mut writer.session, &selection.to.schema, &export).await? {
                 swap = plan(scratch, &mut writer.session, request, &mut export, &mut outcome).await?;
             }
-            Ok(())
+            related::note_orphans(scratch, &mut writer.session, &staging, &swap, &mut outcome).await
         };
         let loaded: Result<()> = Box::pin(steps).await;
         if loaded.is_err() {
@@ -121,6 +149,7 @@ pub async fn stage(source: &Source<'_>, request: &Request, tier: &Tier, progress
         staging,
         swap,
         outcome,
+        began: None,
     }))
 }
 
@@ -133,7 +162,11 @@ async fn plan(
     outcome: &mut Outcome,
 ) -> Result<Swap> {
     let swap = Swap::plan(live, &request.selection.to.schema, export).await?;
-    let rehearsed = Box::pin(rehearse(scratch, live, export, &swap)).await?;
+    let rehearsed = Box::pin(rehearse(scratch, live, export, &swap)).await;
+    if rehearsed.is_err() {
+        related::check_types(scratch, live, &request.selection.staging(), &swap).await?;
+    }
+    let rehearsed = rehearsed?;
     if !rehearsed.changes.is_empty() && !request.allow_changes {
         return Err(Error::invalid(format!(
             "the restore would change data: {}. Accept that with --allow-changes, or restore exactly with --new-tier",
@@ -193,8 +226,17 @@ async fn check(live: &mut Session, request: &Request, outcome: &Outcome) -> Resu
 }
 
 async fn note_existing(live: &mut Session, request: &Request, export: &Export, outcome: &mut Outcome) -> Result<()> {
-    let to = &request.selection.to;
-    for [name, kind, _] in live.tables(&to.schema).await? {
+    let (to, existing) = (&request.selection.to, live.tables(&request.selection.to.schema).await?);
+    let sequences = export.tables.iter().map(|it| &it.table).filter(|it| it.is_sequence());
+    for sequence in
+        sequences.filter(|it| !request.selection.is_copy() && existing.iter().all(|[name, ..]| *name != it.name))
+    {
+        outcome.note(format!(
+            "sequence {} no longer exists, so it is restored as it was and can repeat values that other tables hold",
+            identifier(&sequence.name)
+        ));
+    }
+    for [name, kind, _] in existing {
         if kind != "VIEW" && to.includes(&name) && !export.has_table(&name) {
             outcome.note(format!("{} is not in the backup and is kept", identifier(&name)));
         } else if request.dry_run && export.has_table(&name) {

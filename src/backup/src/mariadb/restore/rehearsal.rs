@@ -54,8 +54,8 @@ pub(super) async fn rehearse(
     let steps = async {
         // Creating the live triggers also proves that an undo can.
         swap.undo(scratch).await?;
-        swap.commit(scratch, STAGING, None).await?;
-        swap.finish(scratch).await
+        swap.commit(scratch, STAGING, None, &mut None).await?;
+        swap.finish(scratch, STAGING).await
     };
     let omitted = Box::pin(steps).await.map_err(|error| {
         Error::exists(format!(

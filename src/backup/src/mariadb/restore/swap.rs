@@ -1,21 +1,31 @@
 //! Exchanges live tables for restored ones.
 //!
 //! ```text
-//! detach triggers and foreign keys ─► RENAME TABLE ─► attach the restored ones
-//!      └─ a failure attaches them again ─┘   └─ a failure is repeated ─┘
+//! lock ─► detach triggers and foreign keys ─► unlock ─► RENAME TABLE ─► attach the restored ones
+//!              └───── a failure attaches them again ───────┘   └─ a failure is repeated ─┘
 //! ```
+//!
+//! The lock lets open transactions end before anything is detached. MariaDB refuses `RENAME TABLE` under it.
 //!
 //! The one atomic `RENAME TABLE` is the commit point: applications can write to the restored tables right after it, so it is never
 //! reversed. It moves the old tables into a second schema, which is dropped only after the last step.
 
-use quorate_copy::{Kind, Program, Result, Session, alter_table, database_options};
+use std::collections::BTreeSet;
+
+use quorate_copy::{Kind, Program, Result, Session, alter_table, database_options, list};
+use quorate_model::UnixMillis;
 use quorate_sql::quote::{identifier, qualified};
 use serde::{Deserialize, Serialize};
 
+use super::counters::Counters;
 use super::export::Export;
 use super::foreign_keys::ForeignKey;
 use super::selection::{STAGING_PREFIX, retained};
-use crate::Error;
+use crate::{Error, now, rfc3339};
+
+/// Whether a statement waits for a locked table.
+const HAS_QUEUE: &str =
+    "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE state = 'Waiting for table metadata lock'";
 
 /// The steps of a swap. Each can be repeated, apart from the rename.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,7 +123,15 @@ impl Swap {
     }
 
     /// Runs the steps up to the commit point. `mark` is a further rename in the same statement.
-    pub(super) async fn commit(&self, session: &mut Session, staging: &str, mark: Option<String>) -> Result<()> {
+    ///
+    /// `detached` is set to the time from which writes may miss a trigger or foreign key.
+    pub(super) async fn commit(
+        &self,
+        session: &mut Session,
+        staging: &str,
+        mark: Option<String>,
+        detached: &mut Option<UnixMillis>,
+    ) -> Result<()> {
         let (schema, retained) = (self.schema.as_str(), retained(staging));
         session
             .run(format!(
@@ -127,12 +145,19 @@ impl Swap {
             staging.clone_into(&mut key.schema);
             key.add(session).await?;
         }
-        for key in &self.inbound {
-            key.remove(session).await?;
+        let mut referenced = Counters::read(session, staging, &self.restored).await?;
+        referenced.pass_references(session, &self.inbound).await?;
+        referenced.raise(session, staging).await?;
+        // Before the lock too, because that can copy a table.
+        let earlier = Counters::read(session, schema, &self.replaced).await?;
+        earlier.raise(session, staging).await?;
+        let is_locked = self.lock(session, staging).await?;
+        *detached = Some(now());
+        let result = Box::pin(self.detach(session, staging, &earlier)).await;
+        if is_locked {
+            session.run("UNLOCK TABLES").await?;
         }
-        for trigger in &self.old_triggers {
-            trigger.remove(session).await?;
-        }
+        result?;
         let rename = |name: &str, from: &str, to: &str| format!("{} TO {}", qualified(from, name), qualified(to, name));
         let mut renames = Vec::from_iter(self.replaced.iter().map(|name| rename(name, schema, &retained)));
         renames.extend(
@@ -147,13 +172,54 @@ impl Swap {
         session.run(format!("RENAME TABLE {}", renames.join(", "))).await
     }
 
+    /// Returns whether there was a table to lock.
+    async fn lock(&self, session: &mut Session, staging: &str) -> Result<bool> {
+        let mut tables = BTreeSet::from_iter(self.inbound.iter().map(|key| qualified(&key.schema, &key.table)));
+        for name in &self.replaced {
+            tables.extend([qualified(&self.schema, name), qualified(staging, name)]);
+        }
+        if !tables.is_empty() {
+            let locks = list(tables.iter().map(|table| format!("{table} WRITE")));
+            session.run(format!("LOCK TABLES {locks}")).await?;
+        }
+        Ok(!tables.is_empty())
+    }
+
+    /// `earlier` are the live counters before the lock.
+    async fn detach(&self, session: &mut Session, staging: &str, earlier: &Counters) -> Result<()> {
+        for key in &self.inbound {
+            key.remove(session).await?;
+        }
+        for trigger in &self.old_triggers {
+            trigger.remove(session).await?;
+        }
+        let mut counters = Counters::read(session, &self.schema, &self.replaced).await?;
+        if counters != *earlier || session.one(HAS_QUEUE).await? {
+            counters.add_headroom();
+        }
+        counters.raise(session, staging).await
+    }
+
+    /// Says that writes since `detached` may have missed a trigger or foreign key, if the tables have any.
+    pub(super) fn unguarded(&self, detached: Option<UnixMillis>) -> Option<String> {
+        let has_triggers = self.programs.iter().any(|it| matches!(it.kind, Kind::Trigger { .. }));
+        let from = detached.filter(|_| has_triggers || !self.old_triggers.is_empty() || !self.inbound.is_empty())?;
+        Some(format!(
+            "writes from {} to {} may have run without the tables' triggers and the foreign keys that lead to them",
+            rfc3339(from),
+            rfc3339(now())
+        ))
+    }
+
     /// Reverses the steps before the commit point.
     pub(super) async fn undo(&self, session: &mut Session) -> Result<()> {
         self.attach(session, &self.old_triggers).await
     }
 
     /// Runs the steps after the commit point. Returns the views and defaults that need an object outside the selection, which is gone.
-    pub(super) async fn finish(&self, session: &mut Session) -> Result<Vec<String>> {
+    pub(super) async fn finish(&self, session: &mut Session, staging: &str) -> Result<Vec<String>> {
+        let last = Counters::read(session, &retained(staging), &self.replaced).await?;
+        last.raise(session, &self.schema).await?;
         let (triggers, others): (Vec<_>, Vec<_>) = self
             .programs
             .iter()

@@ -91,6 +91,9 @@ pub struct Outcome {
     pub tables: u64,
     /// Their rows. [`into_directory`](super::into_directory) does not count them.
     pub rows: u64,
+    /// The rows that a table restore leaves without their parent, counted before the exchange.
+    #[serde(default)]
+    pub orphans: u64,
     /// Differences from the original that the operator should know about.
     pub notes: Vec<String>,
     /// The columns and definitions that `--allow-changes` has let change.
@@ -104,6 +107,7 @@ impl Outcome {
             time: plan.target.time,
             tables: 0,
             rows: 0,
+            orphans: 0,
             notes: Vec::new(),
             changes: Vec::new(),
         };
@@ -115,6 +119,12 @@ impl Outcome {
         for error in &plan.skipped {
             self.note(format!("used the older base backup {}: {error}", plan.base.id));
         }
+    }
+
+    /// Adds a note that comes first, and is never omitted.
+    pub(crate) fn warn(&mut self, text: impl AsRef<str>) {
+        let text = text.as_ref().replace(char::is_control, " ");
+        self.notes.insert(0, format!("warning: {text}"));
     }
 
     pub(super) fn note(&mut self, text: impl AsRef<str>) {
