@@ -165,3 +165,48 @@ fn the_revert_state_of_0_3_or_later_is_resumed() {
     assert_eq!(sql(&site.lab, ledger), "1,2,3,4,5");
     assert_eq!(sql(&site.lab, EVENTS), "daily\tENABLED");
 }
+
+/// Scenario: a tier whose model registry is in use adopts a database, reverts and adopts it again. The registry's account is never
+/// locked, and its catalog stays in the tier. A source that would replace either, or whose sequences cannot be followed, is refused.
+#[test]
+fn the_model_registry_stays_the_tiers_own() {
+    let site = Site::up();
+    sql(
+        &site.lab,
+        "CREATE DATABASE model_registry; CREATE USER model_registry IDENTIFIED BY 'secret'; \
+         GRANT ALL ON model_registry.* TO model_registry; CREATE TABLE model_registry.registry_models (id INT AUTO_INCREMENT PRIMARY KEY)",
+    );
+    let dry_run = ["--dry-run", "--from", &site.address];
+    for (change, undo, reason) in [
+        (
+            "CREATE DATABASE model_registry",
+            "DROP DATABASE model_registry",
+            "a database `model_registry`",
+        ),
+        (
+            "CREATE USER model_registry",
+            "DROP USER model_registry",
+            "an account `model_registry`",
+        ),
+        (
+            "SET GLOBAL binlog_row_image=MINIMAL",
+            "SET GLOBAL binlog_row_image=FULL",
+            "binlog_row_image=MINIMAL",
+        ),
+    ] {
+        site.source(change);
+        site.refuses(&dry_run, &[reason]);
+        site.source(undo);
+    }
+    let first = [&CUTOVER[..], &["--from", &site.address]].concat();
+    for step in [&first[..], &REVERT, &CUTOVER] {
+        succeeded(&site.adopt(step).output().unwrap());
+        let push = "INSERT INTO model_registry.registry_models VALUES ()";
+        succeeded(&client(&site.router(), "model_registry", push));
+    }
+    assert_eq!(
+        sql(&site.lab, "SELECT COUNT(*) FROM model_registry.registry_models"),
+        "3"
+    );
+    assert!(!site.source("SHOW DATABASES").contains("model_registry"));
+}

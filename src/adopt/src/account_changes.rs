@@ -16,7 +16,7 @@ pub(crate) async fn replay(migration: &Migration, source: &mut Session, scope: &
         [&migration.source.user, &migration.tier.user]
             .iter()
             .any(|own| *own == user)
-            || scope.is_filer(user)
+            || scope.is_own(user)
     };
     if is_unsafe(&String::from_utf8_lossy(&query.text), is_protected) {
         migration.step(

@@ -1,12 +1,13 @@
 //! Finds everything that would stop a migration, before anything changes.
 
+mod occupied;
 mod space;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use mysql_async::Row;
-use quorate_copy::{Catalog, LONG, Session, Table, definers, sample};
+use quorate_copy::{LONG, Session, definers, sample};
 use serde::Serialize;
 
 use crate::accounts::Account;
@@ -17,7 +18,7 @@ use crate::binlog::stream::Stream;
 use crate::endpoint::Endpoint;
 use crate::error::{Error, Result};
 use crate::migration::Migration;
-use crate::scope::{Scope, databases, not_system};
+use crate::scope::{Scope, not_system};
 use crate::state::{Phase, Progress, State};
 use crate::topology::{is_replica, text};
 use crate::{cutover, revert};
@@ -144,6 +145,9 @@ pub(crate) async fn check(migration: &Migration, scans: bool) -> Result<Prefligh
             .check_empty(&mut source.session, &mut tier.session, state.as_ref())
             .await?;
         if privileged {
+            report
+                .check_own_accounts(&mut source.session, &mut tier.session, state.as_ref())
+                .await?;
             report.check_accounts(&mut source.session, &migration.tier.user).await?;
             report.check_time_zones(&mut source.session, &mut tier.session).await?;
         }
@@ -266,6 +270,16 @@ impl Preflight {
                 self.obstacles.push(format!("{names} {problem}, {OFFLINE}"));
             }
         }
+        if source.variable("binlog_row_image") == "MINIMAL" {
+            let remedy = "run SET GLOBAL binlog_row_image=FULL, put it in the option file, and reconnect all clients";
+            let problem = "the source has binlog_row_image=MINIMAL, under which no sequence can be followed";
+            match source.find("tables", "table_type='SEQUENCE'").await? {
+                Some(names) => self.obstacles.push(format!("{problem}, such as {names}; {remedy}")),
+                None => self
+                    .warnings
+                    .push(format!("{problem}; before you create one, {remedy}")),
+            }
+        }
         if let Some(names) = source.find("tables", "engine <> 'InnoDB'").await? {
             self.warnings.push(format!(
                 "{names} are not transactional: a write to them during the copy or an interruption can require --restart; convert them to InnoDB"
@@ -306,35 +320,6 @@ impl Preflight {
             self.obstacles.push(format!(
                 "the functions {names} are not declared deterministic; set log_bin_trust_function_creators=1 in the agents' server.include"
             ));
-        }
-        Ok(())
-    }
-
-    /// The copy drops databases, so it must never meet data that it did not write.
-    async fn check_empty(&mut self, source: &mut Session, tier: &mut Session, state: Option<&State>) -> Result<()> {
-        let mut existing = databases(tier).await?;
-        let copied = state.is_some_and(|state| state.databases.contains("seaweedfs"));
-        if existing.remove("seaweedfs") && !copied && databases(source).await?.contains("seaweedfs") {
-            self.obstacles.push(
-                "both servers have a database `seaweedfs`; migrate before you set up SeaweedFS in the tier".to_owned(),
-            );
-        }
-        if state.is_none() {
-            let scope = Scope::of_tier(tier, &databases(source).await?).await?;
-            existing.retain(|name| scope.includes(name));
-            let Catalog { tables, programs, .. } = Catalog::read(tier, &existing).await?;
-            let objects = Vec::from_iter(
-                tables
-                    .iter()
-                    .map(Table::quoted)
-                    .chain(programs.iter().map(ToString::to_string)),
-            );
-            if !objects.is_empty() {
-                self.obstacles.push(format!(
-                    "the tier is not empty: it has {}; drop them or use a new tier",
-                    sample(&objects)
-                ));
-            }
         }
         Ok(())
     }

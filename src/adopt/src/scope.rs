@@ -17,30 +17,39 @@ const SYSTEM: [&str; 7] = [
     "quorate_adopt_reprint",
 ];
 
-/// Everything but the system schemas and the tier's own SeaweedFS metadata.
+/// The databases that generated sites give to the filers and the model registry, even if they are still empty.
+const GENERATED: [&str; 2] = ["seaweedfs", "model_registry"];
+/// The model registry's database as the manual names it on hosts. An application could have the same name.
+const REGISTRY: &str = "registry";
+
+/// Everything but the system schemas and the tier's own databases: those of the SeaweedFS filers and the model registry.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Scope {
-    /// The databases of the tier's filers, whose accounts have the same names.
-    filers: BTreeSet<String>,
+    /// Their accounts have the same names.
+    own: BTreeSet<String>,
 }
 
 impl Scope {
-    /// Leaves out the filer stores that did not come from the source.
+    /// Leaves out the tier's own databases, unless they came from the source.
     pub(crate) async fn of_tier(tier: &mut Session, copied: &BTreeSet<String>) -> Result<Self> {
-        let stores = filer_schemas(tier).await?.into_iter().chain(["seaweedfs".to_owned()]);
-        Ok(Self {
-            filers: stores
-                .filter(|name| name.starts_with("seaweedfs") && !copied.contains(name))
-                .collect(),
-        })
+        let mut own = BTreeSet::from_iter(filer_schemas(tier).await?);
+        own.retain(|name| name.starts_with("seaweedfs"));
+        own.extend(GENERATED.map(str::to_owned));
+        let tables = tier.tables(REGISTRY).await?;
+        if tables.iter().any(|[name, ..]| name == "registry_schema") && tables.iter().all(|[name, ..]| is_catalog(name))
+        {
+            own.insert(REGISTRY.to_owned());
+        }
+        Ok(Self { own: &own - copied })
     }
 
     pub(crate) fn includes(&self, database: &str) -> bool {
-        !SYSTEM.contains(&database) && !self.is_filer(database)
+        !SYSTEM.contains(&database) && !self.is_own(database)
     }
 
-    pub(crate) fn is_filer(&self, name: &str) -> bool {
-        self.filers.contains(name)
+    /// Whether a database or account of this name belongs to the tier.
+    pub(crate) fn is_own(&self, name: &str) -> bool {
+        self.own.contains(name)
     }
 
     pub(crate) async fn databases(&self, session: &mut Session) -> Result<BTreeSet<String>> {
@@ -61,4 +70,9 @@ pub(crate) async fn databases(session: &mut Session) -> Result<BTreeSet<String>>
 /// A condition that excludes the system schemas.
 pub(crate) fn not_system(column: &str) -> String {
     format!("BINARY {column} NOT IN ({})", list(SYSTEM.map(literal)))
+}
+
+/// Whether a table belongs to a model registry.
+pub(crate) fn is_catalog(table: &str) -> bool {
+    table.starts_with("registry_")
 }

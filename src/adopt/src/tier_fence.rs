@@ -12,7 +12,7 @@ use crate::{events, fence};
 /// What the fence takes away. It is stored first, so that another run can put it back.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TierFence {
-    /// The unlocked accounts but Quorate's, the filers' and the administrator's, quoted.
+    /// The unlocked accounts but Quorate's, the filers', the model registry's and the administrator's, quoted.
     pub(crate) accounts: Vec<String>,
     pub(crate) events: Vec<Program>,
 }
@@ -72,5 +72,5 @@ impl TierFence {
 
 /// The process list shows a login in progress as `unauthenticated user`, which counts.
 fn is_application(scope: &Scope, user: &str) -> bool {
-    user.is_empty() || !(accounts::is_reserved(user) || scope.is_filer(user))
+    user.is_empty() || !(accounts::is_reserved(user) || scope.is_own(user))
 }
