@@ -8,6 +8,7 @@ pub(crate) mod content;
 mod drill;
 mod filers;
 mod gateway;
+mod inventory;
 mod key_set;
 pub(crate) mod listing;
 mod restore;

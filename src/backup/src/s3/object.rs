@@ -158,3 +158,15 @@ impl Download {
         )))
     }
 }
+
+#[cfg(test)]
+impl Client {
+    /// Changes only the tags of an object, as an application can.
+    pub(crate) async fn put_tag(&self, bucket: &str, key: &str, name: &str) {
+        use aws_sdk_s3::types::{Tag, Tagging};
+        let tag = Tag::builder().key(name).value("set").build().unwrap();
+        let tagging = Tagging::builder().tag_set(tag).build().unwrap();
+        let request = self.sdk.put_object_tagging().bucket(bucket).key(key).tagging(tagging);
+        Box::pin(request.send()).await.unwrap();
+    }
+}

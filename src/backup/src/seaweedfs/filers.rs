@@ -12,12 +12,14 @@ use quorate_api::tls::{Role, Tls};
 use quorate_dns::Freshness;
 use reqwest::StatusCode;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
-use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Serialize};
 
+use crate::repository::sha256;
 use crate::{Context as _, Error, ErrorKind, Result};
 
-const PAGE_ENTRIES: usize = 256;
+const PAGE_ENTRIES: usize = 1024;
+const FINGERPRINT_DIGITS: usize = 32;
 /// Entries include their chunks. A larger page is requested again with fewer entries.
 const REPLY_BYTES_MAX: usize = 8 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -30,13 +32,15 @@ const DIRECTORY_MODE: u32 = 1 << 31;
 const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/');
 
 /// A file or directory in the metadata store.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Entry {
     pub(super) full_path: String,
     pub(super) mode: u32,
     pub(super) mtime: String,
     pub(super) mime: String,
+    /// In Base64.
+    pub(super) md5: Option<String>,
     pub(super) file_size: u64,
     /// Values in Base64.
     pub(super) extended: Option<BTreeMap<String, Option<String>>>,
@@ -44,13 +48,24 @@ pub(super) struct Entry {
     pub(super) chunks: Vec<Chunk>,
 }
 
-/// Only the presence of chunks matters.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-pub(super) struct Chunk {}
+/// What changes when a chunk is replaced.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Chunk {
+    e_tag: String,
+    modified_ts_ns: i64,
+}
 
 impl Entry {
     pub(super) fn name(&self) -> &str {
         self.full_path.rsplit('/').next().unwrap_or_default()
+    }
+
+    /// A digest that changes with the content, metadata or tags of its object.
+    pub(super) fn fingerprint(&self) -> Option<String> {
+        let mut digest = sha256(&serde_json::to_vec(self).ok()?);
+        digest.truncate(FINGERPRINT_DIGITS);
+        Some(digest)
     }
 
     pub(super) const fn is_directory(&self) -> bool {

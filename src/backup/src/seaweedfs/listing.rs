@@ -29,6 +29,9 @@ pub(crate) struct Object {
     pub(crate) content: String,
     pub(super) head: Head,
     pub(super) tags: BTreeMap<String, String>,
+    /// Of its entry in the metadata store, read before the fields above.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) fingerprint: Option<String>,
 }
 
 pub(crate) async fn buckets(lineage: &Lineage, manifest: &Manifest) -> Result<BTreeMap<String, Bucket>> {

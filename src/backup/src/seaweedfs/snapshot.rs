@@ -1,7 +1,7 @@
 //! Takes an incremental snapshot of all buckets.
 //!
-//! SeaweedFS's listings omit keys and still claim to be complete. After the listed keys, every other key in the metadata
-//! store is therefore read too.
+//! SeaweedFS's listings omit keys and still claim to be complete, and show no change of tags or metadata. So the keys
+//! come from the metadata store first, where an unchanged entry also spares all requests for its object.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,9 +13,10 @@ use serde::{Deserialize, Serialize};
 use super::batch::Batch;
 use super::content::ContentSet;
 use super::filers::Filers;
+use super::inventory::Inventory;
 use super::key_set::KeySet;
 use super::listing::{self, Bucket, Object};
-use super::walk::{self, StoredKey, Walk};
+use super::walk::{self, StoredKey};
 use super::{Gateway, content, settings};
 use crate::repository::{Kind, Lineage, Manifest};
 use crate::s3::Client;
@@ -74,7 +75,13 @@ pub async fn backup(
     progress: &Progress,
 ) -> Result<Manifest> {
     progress.step("listing the objects in the repository");
+    let previous = async {
+        let manifest = lineage.latest(Kind::Seaweedfs, cluster, None).await.ok()?;
+        let buckets = listing::buckets(lineage, &manifest).await.ok()?;
+        Some((manifest, buckets))
+    };
     let copier = Copier {
+        previous: Box::pin(previous).await,
         stored: progress.run(ContentSet::stored(lineage)).await?,
         lineage,
         cluster,
@@ -117,6 +124,8 @@ pub async fn backup(
 
 struct Copier<'a> {
     stored: ContentSet,
+    /// The newest snapshot with its buckets, if it can be read.
+    previous: Option<(Manifest, BTreeMap<String, Bucket>)>,
     lineage: &'a Lineage,
     cluster: &'a str,
     client: &'a Client,
@@ -238,12 +247,12 @@ impl Copier<'_> {
                 ..Bucket::default()
             },
         };
-        Box::pin(self.copy_listed(&mut copy)).await?;
         if let Some(filers) = self.filers {
-            self.progress
-                .step(format!("checking bucket {name} against the metadata store"));
-            Box::pin(self.copy_unlisted(filers, &mut copy)).await?;
+            let mut inventory = Box::pin(Inventory::read(filers, name, self.scratch_dir)).await?;
+            Box::pin(self.keep_unchanged(&inventory, &mut copy)).await?;
+            Box::pin(self.copy_stored(filers, &mut inventory, &mut copy)).await?;
         }
+        Box::pin(self.copy_listed(&mut copy)).await?;
         copy.finish(self.lineage).await
     }
 
@@ -255,6 +264,7 @@ impl Copier<'_> {
                 key: object.key,
                 bytes: object.bytes,
                 is_deleted: false,
+                fingerprint: None,
             }));
             let mut batch = Batch::new();
             for StoredKey { key, bytes, .. } in copy.unsettled(keys).await? {
@@ -268,10 +278,27 @@ impl Copier<'_> {
         }
     }
 
-    /// Copies the keys that the metadata store has, and that the listing omitted or the gateway did not find.
-    async fn copy_unlisted(&self, filers: &Filers, copy: &mut BucketCopy<'_>) -> Result<()> {
-        let mut walk = Walk::new(filers, copy.name).await?;
-        while let Some(keys) = walk.next().await? {
+    /// Takes over the objects of the previous snapshot that have not changed. What cannot be read there is copied again.
+    async fn keep_unchanged(&self, inventory: &Inventory, copy: &mut BucketCopy<'_>) -> Result<()> {
+        let Some((manifest, buckets)) = &self.previous else {
+            return Ok(());
+        };
+        for page in buckets.get(copy.name).iter().flat_map(|bucket| &bucket.pages) {
+            let mut objects = listing::page(self.lineage, manifest, page).await.unwrap_or_default();
+            objects.retain(|object| self.stored.contains(&object.content));
+            let unchanged = inventory.unchanged(objects).await?;
+            self.progress.add(unchanged.iter().map(|it| it.head.bytes).sum());
+            let saved = unchanged
+                .into_iter()
+                .map(|object| Copied::Saved { object, is_new: false });
+            copy.record(self.lineage, saved.collect()).await?;
+        }
+        Ok(())
+    }
+
+    /// Copies the other keys that the metadata store has.
+    async fn copy_stored(&self, filers: &Filers, inventory: &mut Inventory, copy: &mut BucketCopy<'_>) -> Result<()> {
+        while let Some(keys) = inventory.next().await? {
             let mut batch = Batch::new();
             for stored in copy.unsettled(keys).await? {
                 batch
@@ -287,7 +314,10 @@ impl Copier<'_> {
     async fn recheck(&self, filers: &Filers, bucket: &str, stored: StoredKey) -> Result<Copied> {
         let (key, mut first) = (stored.key, None);
         for attempt in 1..=ATTEMPTS {
-            let copied = self.object(bucket, key.clone()).await?;
+            let mut copied = self.object(bucket, key.clone()).await?;
+            if let Copied::Saved { object, .. } = &mut copied {
+                object.fingerprint.clone_from(&stored.fingerprint);
+            }
             if !matches!(copied, Copied::Gone) || stored.is_deleted {
                 return Ok(copied);
             }
@@ -356,6 +386,7 @@ impl Copier<'_> {
                 content: id,
                 head,
                 tags,
+                fingerprint: None,
             },
             is_new,
         })

@@ -11,6 +11,7 @@
 //! Any other entry under a name such as `a.versions` or `.uploads` is an ordinary key.
 
 use futures_util::future::try_join_all;
+use serde::{Deserialize, Serialize};
 
 use super::filers::{Entry, Filers};
 use crate::{Error, Result};
@@ -29,12 +30,14 @@ const PREFIX_OBJECT: &str = "x-seaweedfs-prefix-object";
 const LISTINGS_AT_ONCE: usize = 8;
 
 /// A key that has an entry. It may be deleted, and may occur more than once.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct StoredKey {
     pub(super) key: String,
     pub(super) bytes: u64,
     /// The store has a delete marker as its latest version.
     pub(super) is_deleted: bool,
+    /// Of its entry, if that is a plain file.
+    pub(super) fingerprint: Option<String>,
 }
 
 /// A directory whose listing is not finished.
@@ -135,6 +138,7 @@ fn interpret(cursor: &Cursor, entries: &[Entry]) -> (Vec<StoredKey>, Vec<Cursor>
             key: path + suffix,
             bytes: entry.file_size,
             is_deleted: is_set(entry, DELETE_MARKER),
+            fingerprint: entry.fingerprint().filter(|_| !entry.is_directory()),
         }));
     }
     // A gateway answers for any directory, so a deleted key that ends in a slash would seem to exist.
@@ -143,6 +147,7 @@ fn interpret(cursor: &Cursor, entries: &[Entry]) -> (Vec<StoredKey>, Vec<Cursor>
         key: key.to_owned(),
         bytes,
         is_deleted: cursor.is_deleted,
+        fingerprint: None,
     }));
     (keys, below)
 }

@@ -6,6 +6,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use futures_util::{StreamExt as _, stream};
 
 use super::*;
+use crate::repository::Kind;
 
 const LIFECYCLE: &str = "<LifecycleConfiguration><Rule><ID>old</ID><Status>Enabled</Status><Filter><Prefix></Prefix></Filter>\
     <Expiration><Days>1</Days></Expiration></Rule></LifecycleConfiguration>";
@@ -215,6 +216,46 @@ async fn a_bucket_that_only_lists_as_empty_gets_no_old_lifecycle_rule() {
         assert_eq!(
             (restored.settings_kept, settings.contains_key("lifecycle")),
             (kept, kept == 0)
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_unchanged_entry_needs_no_request_and_every_change_is_noticed() {
+    let (server, fixture) = (Server::start().await, Fixture::new(false).await);
+    let (client, lineage) = (server.gateway.client(), &fixture.lineage);
+    let keys = ["content", "same", "tags", "versioned"];
+    for key in keys {
+        server.put_untagged(key, b"first").await;
+    }
+    let first = server.assert_saves(lineage, &keys).await;
+    // No request to a gateway could return this header.
+    let mut forged = lineage.draft(Kind::Seaweedfs, "s3");
+    let buckets = listing::buckets(lineage, &first).await.unwrap();
+    let page = &buckets["app"].pages[0];
+    let mut objects = listing::page(lineage, &first, page).await.unwrap();
+    for object in &mut objects {
+        object.head.headers.insert("x-amz-meta-kept".to_owned(), String::new());
+    }
+    listing::write(lineage, &mut forged, page, &objects).await.unwrap();
+    listing::write(lineage, &mut forged, listing::BUCKETS, &buckets)
+        .await
+        .unwrap();
+    lineage.commit(&forged).await.unwrap();
+
+    server.put_untagged("content", b"other").await;
+    client.put_tag("app", "tags", "stage").await;
+    server.enable_versioning().await;
+    server.put_untagged("versioned", b"second").await;
+    let second = server.assert_saves(lineage, &keys).await;
+    let page = &listing::buckets(lineage, &second).await.unwrap()["app"].pages[0];
+    for object in listing::page(lineage, &second, page).await.unwrap() {
+        let is_kept = object.head.headers.contains_key("x-amz-meta-kept");
+        assert_eq!(is_kept, object.key == "same", "{object:?}");
+        assert_eq!(object.tags.contains_key("stage"), object.key == "tags", "{object:?}");
+        assert_eq!(
+            Some(object.head.etag),
+            client.head("app", &object.key).await.unwrap().map(|it| it.etag)
         );
     }
 }
