@@ -74,7 +74,8 @@ pub(super) struct Scan<'a> {
     search: &'a mut Search,
     part: Part,
     clock: UnixMillis,
-    last_beat: Option<UnixMillis>,
+    /// Only the first heartbeat can be late.
+    is_at_start: bool,
     /// The last transaction that is known to precede the target, if the clock passes it next.
     found: Gtid,
     /// Whether the last step or gap was backwards, and how many crossings preceded it.
@@ -122,7 +123,7 @@ impl Search {
             search: self,
             part,
             clock: part.start,
-            last_beat: None,
+            is_at_start: true,
             found: part.resumes,
             entered: None,
         }
@@ -173,10 +174,8 @@ impl Scan<'_> {
     }
 
     fn advance(&mut self, next: UnixMillis) {
-        let is_back = match self.last_beat.replace(next) {
-            Some(beat) => next.0 + CLOSE_MS < beat.0,
-            None => next.0 + LATE_MS < self.clock.0,
-        };
+        let is_first = std::mem::take(&mut self.is_at_start);
+        let is_back = next.0 + if is_first { LATE_MS } else { CLOSE_MS } < self.clock.0;
         let step = Move {
             from: self.clock,
             to: if is_back { next } else { next.max(self.clock) },
