@@ -64,7 +64,9 @@ async fn labels(session: &mut Session, table: &str, column: &Column, count: usiz
 
 /// `DEFAULT()` needs a row. A derived table keeps the column's default, and has a row even if the table is empty.
 async fn default(session: &mut Session, table: &str, column: &str, cast: &str) -> Result<Vec<u8>> {
-    let row = format!("SELECT t.{column} AS v FROM (SELECT 1) one LEFT JOIN {table} t ON FALSE LIMIT 1");
+    // Under LOCK TABLES, the table can have no alias.
+    let row =
+        format!("SELECT {column} AS v FROM (SELECT 1 AS quorate_one) quorate_row LEFT JOIN {table} ON FALSE LIMIT 1");
     session
         .one(&format!("SELECT CAST(DEFAULT(v) AS {cast}) FROM ({row}) q"))
         .await

@@ -136,6 +136,14 @@ impl Archive {
         search.finish()
     }
 
+    /// Whether several steps within one segment have left a heartbeat misdated as this time.
+    fn showed_wrongly(&self, time: u64) -> bool {
+        self.ledger.iter().zip(1..).any(|((real, clock), seq)| {
+            let dated = self.offsets.correct(seq, *clock).0;
+            dated != *real && dated.abs_diff(time) <= BEAT_MS && self.had_unseen_step(*real)
+        })
+    }
+
     /// Whether the clock stepped and returned between two readings of the worker, near this time.
     fn had_unseen_step(&self, time: u64) -> bool {
         let mut pairs = self.steps.windows(2);
@@ -156,7 +164,9 @@ fn a_mariadb_restore_equals_the_ledger_or_is_refused_near_a_step() {
             let expected = gtid(archive.ledger.partition_point(|(real, _)| *real <= time) as u64);
             asked += 1;
             match archive.resolve(time) {
-                Resolution::Ambiguous(_) if archive.had_unseen_step(time) => refused += 1,
+                Resolution::Ambiguous(_) if archive.had_unseen_step(time) || archive.showed_wrongly(time) => {
+                    refused += 1
+                }
                 found => assert_eq!(
                     found,
                     Resolution::At(expected),
