@@ -1,6 +1,7 @@
 //! What a restore of some tables means for the others, and for the writes that go on meanwhile.
 
 use mysql_async::prelude::Queryable as _;
+use quorate_chaos::wait::until;
 
 use crate::harness::Tier;
 use crate::overwrite::block_rename;
@@ -84,6 +85,8 @@ fn a_blocked_restore_keeps_the_triggers_or_says_when_they_were_missing() {
                 blocker
             });
             let row = tier.sql("REPLACE INTO shop.users VALUES (1, 0) RETURNING n");
+            let failed = "SELECT 1 FROM information_schema.processlist WHERE info LIKE 'RENAME TABLE `shop`%'";
+            until("the rename gives up", || Ok(tier.sql(failed).is_empty())).unwrap();
             drop(blocker);
             (restoring.join().unwrap().replace("\n  ", " "), row)
         });
