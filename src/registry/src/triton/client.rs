@@ -10,18 +10,20 @@ use quorate_api::inference::{KnownError, Outcomes};
 use tokio::time::timeout;
 use tonic::client::Grpc;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Status};
+use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
 use super::index::{Index, summarize};
 use super::messages::{
-    Empty, InferParameter, InferTensor, ModelInferRequest, ModelMetadataRequest, ModelMetadataResponse,
-    ModelStatisticsResponse, ModelStreamInferResponse, RepositoryIndexResponse, RepositoryModelRequest,
+    Empty, InferParameter, InferTensor, ModelInferRequest, ModelInferResponse, ModelMetadataRequest,
+    ModelMetadataResponse, ModelStatisticsResponse, ModelStreamInferResponse, RepositoryIndexResponse,
+    RepositoryModelRequest,
 };
 
 const INDEX: &str = "/inference.GRPCInferenceService/RepositoryIndex";
 const LOAD: &str = "/inference.GRPCInferenceService/RepositoryModelLoad";
 const UNLOAD: &str = "/inference.GRPCInferenceService/RepositoryModelUnload";
+const INFER: &str = "/inference.GRPCInferenceService/ModelInfer";
 const STREAM: &str = "/inference.GRPCInferenceService/ModelStreamInfer";
 const METADATA: &str = "/inference.GRPCInferenceService/ModelMetadata";
 const STATISTICS: &str = "/inference.GRPCInferenceService/ModelStatistics";
@@ -106,36 +108,44 @@ impl Triton {
         self.call(UNLOAD, request, CALL_TIMEOUT).await.map(|Empty {}| ())
     }
 
-    /// Sends one request on a stream, which every kind of model accepts, and returns the outputs of each response. A
-    /// first inference can take as long as a load, because some backends compile then.
+    /// Sends one request, and returns the outputs of each response. A first inference can take as long as a load, because
+    /// some backends compile then.
+    ///
+    /// Only a decoupled model gets a stream, in which Triton fails the requests of a model with a response cache.
     pub(crate) async fn infer(
         &self,
         model: &str,
         inputs: &[Tensor],
         step: Option<SequenceStep>,
     ) -> Result<Vec<Vec<Tensor>>, TritonError> {
-        let request = Request::new(infer_request(model, inputs, step));
-        let codec = ProstCodec::<ModelInferRequest, ModelStreamInferResponse>::default();
+        let request = || Request::new(infer_request(model, inputs, step));
         let call = Box::pin(async {
-            let (mut client, path) = (self.client().await?, PathAndQuery::from_static(STREAM));
-            let mut stream = client.server_streaming(request, path, codec).await?.into_inner();
-            let (mut responses, mut bytes) = (Vec::new(), 0);
-            while let Some(message) = stream.message().await? {
-                bytes += message.encoded_len() + size_of::<Tensor>();
-                if bytes > RESPONSE_BYTES_MAX {
-                    return Err(Status::out_of_range(format!(
-                        "the responses exceed {RESPONSE_BYTES_MAX} bytes"
-                    )));
-                } else if !message.error_message.is_empty() {
-                    return Err(Status::unknown(message.error_message));
-                }
-                let response = message.infer_response.unwrap_or_default();
-                let outputs = response.outputs.into_iter().zip(response.raw_output_contents);
-                responses.push(Vec::from_iter(outputs.map(|(output, bytes)| Tensor::of(output, bytes))));
+            let (path, codec) = (PathAndQuery::from_static(INFER), ProstCodec::default());
+            match self.client().await?.unary(request(), path, codec).await {
+                Err(status) if status.code() == Code::Unimplemented => Box::pin(self.stream(request())).await,
+                response => Ok(vec![outputs(response?.into_inner())]),
             }
-            Ok(responses)
         });
         within(self.load_timeout, call).await
+    }
+
+    async fn stream(&self, request: Request<ModelInferRequest>) -> Result<Vec<Vec<Tensor>>, Status> {
+        let codec = ProstCodec::<ModelInferRequest, ModelStreamInferResponse>::default();
+        let (mut client, path) = (self.client().await?, PathAndQuery::from_static(STREAM));
+        let mut stream = client.server_streaming(request, path, codec).await?.into_inner();
+        let (mut responses, mut bytes) = (Vec::new(), 0);
+        while let Some(message) = stream.message().await? {
+            bytes += message.encoded_len() + size_of::<Tensor>();
+            if bytes > RESPONSE_BYTES_MAX {
+                return Err(Status::out_of_range(format!(
+                    "the responses exceed {RESPONSE_BYTES_MAX} bytes"
+                )));
+            } else if !message.error_message.is_empty() {
+                return Err(Status::unknown(message.error_message));
+            }
+            responses.push(outputs(message.infer_response.unwrap_or_default()));
+        }
+        Ok(responses)
     }
 
     /// The inputs of a loaded model, without content. A variable dimension is -1.
@@ -208,6 +218,11 @@ impl Tensor {
             bytes,
         }
     }
+}
+
+fn outputs(response: ModelInferResponse) -> Vec<Tensor> {
+    let outputs = response.outputs.into_iter().zip(response.raw_output_contents);
+    outputs.map(|(output, bytes)| Tensor::of(output, bytes)).collect()
 }
 
 async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, Status>>) -> Result<T, TritonError> {
