@@ -165,7 +165,7 @@ fn a_mariadb_restore_equals_the_ledger_or_is_refused_near_a_step() {
             asked += 1;
             match archive.resolve(time) {
                 Resolution::Ambiguous(_) if archive.had_unseen_step(time) || archive.showed_wrongly(time) => {
-                    refused += 1
+                    refused += 1;
                 }
                 found => assert_eq!(
                     found,
