@@ -6,7 +6,7 @@ import sys
 import time
 
 from callers import BadClient, Caller, Load, PinnedBadClient, Streamer, numbers, outcome, streaming, until
-from models import DECOUPLED, NEVER, SEQUENCES, WHO, python, queue_timeout, sample, sequence_sample
+from models import DECOUPLED, NEVER, SEQUENCES, WHO, ensemble, python, queue_timeout, request, sample, sequence_sample
 from operate import DIRECT, LAB, ROUTE, ROUTERS, counter, findings, headline, push, quorate, refused
 
 URLS = [url for router in ROUTERS for url in router]
@@ -69,6 +69,39 @@ def a_hanging_model_is_reported_and_repaired():
         until("all is well", lambda: "inference" not in headline())
     (FOLDER / f"hang{workers[0]}").unlink()
     assert load.failures() == 0, load.results()
+
+
+def the_call_of_a_lone_client_leaves_a_pod_that_hangs():
+    any_answer = {"samples.json": json.dumps([{"inputs": request(1)["inputs"]}])}
+    push("who", python(f"faulty('{FOLDER}', {WHO})") | any_answer)
+    quorate("model deploy who 1")
+    bad, good = direct("who")
+    caller = Caller(ROUTE[1])
+    (FOLDER / f"hang{bad}").touch()
+    # The pods take turns at random, so one of these calls reaches the one that hangs.
+    assert {caller.factor("who", client_timeout=45) for _ in range(30)} == {good}
+    assert counter("retries") > 0
+    (FOLDER / f"hang{bad}").unlink()
+
+
+def a_canary_is_judged_by_the_calls_of_its_ensemble():
+    push("member", python("x * 2"), python(f"faulty('{FOLDER}', x * 3)") | sample(3), python("x * 5"))
+    push("pipeline", ensemble("member") | sample(2))
+    push("who", python(WHO))
+    quorate("model deploy member 1 pipeline 1 who 1")
+    tritons = direct("who")
+    with Load(URLS, "pipeline", threads=1):
+        quorate("model deploy member 2 --canary 30")
+        until("its calls are counted", lambda: deployment("member")["canary"]["calls"]["canary"]["calls"] > 20)
+        for pid in tritons:
+            (FOLDER / f"fail{pid}").touch()
+        failure = until("the rule has ended it", lambda: deployment("member")["failed"])["failure"]
+        assert failure["cause"] == "error_rate" and "`pipeline`" in failure["detail"], failure
+        # Those failures do not count against the next version.
+        quorate("model deploy member 3 --canary 30")
+        until("its calls are counted", lambda: deployment("member")["canary"]["calls"]["canary"]["calls"] > 50)
+        quorate("model promote member")
+    assert direct("pipeline") == [5, 5] and direct("who") == tritons
 
 
 def streaming_and_stateful_versions_are_judged():

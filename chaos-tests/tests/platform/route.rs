@@ -98,6 +98,8 @@ scenarios!(
     verdicts: [
         a_failing_pod_is_reloaded_and_restarted_only_if_that_does_not_help,
         a_hanging_model_is_reported_and_repaired,
+        the_call_of_a_lone_client_leaves_a_pod_that_hangs,
+        a_canary_is_judged_by_the_calls_of_its_ensemble,
         streaming_and_stateful_versions_are_judged,
         bad_requests_undo_no_rollback_and_no_good_version,
         an_overloaded_model_with_side_effects_gets_only_its_clients_calls,

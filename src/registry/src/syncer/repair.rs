@@ -91,8 +91,7 @@ impl History {
         if self.is_busy || is_changing || state.broken.contains(model) || state.wanted(model) != Some(version.version) {
             return None;
         }
-        let is_on_trial = state.saved.watched.get(model).is_some_and(|it| !it.is_trusted());
-        if !is_on_trial && self.may_reload(now) && state.routers.fault(model, PATIENCE, now).is_some() {
+        if self.may_reload(now) && state.routers.fault(model, PATIENCE, now).is_some() {
             return Some(Task::Reload);
         }
         if let Some(&id) = state
@@ -138,6 +137,14 @@ async fn perform(
     let Some(parts) = Parts::of(context, &version).await else {
         return (version, history);
     };
+    // While a part has another version than on the other pods, a difference says nothing about this pod.
+    let is_changing = |state: &State| {
+        let mut parts = parts.0.keys();
+        parts.any(|it| state.saved.watched.contains_key(&it.model) || state.wanted(&it.model) != Some(it.version))
+    };
+    if context.read(is_changing) {
+        return (version, history);
+    }
     let suspect = Suspect {
         context,
         version: &version,

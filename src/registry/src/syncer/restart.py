@@ -15,6 +15,8 @@ class TritonPythonModel:
         if time.time() - Path(__file__).stat().st_mtime < VALID_S:
             # The first process of a container gets only the signals that it handles.
             os.kill(triton, signal.SIGTERM if triton == 1 else signal.SIGKILL)
+            # Otherwise this process would wait for a dead Triton for ever.
+            os._exit(0)
 
     def execute(self, _requests: list[object]) -> None:
         raise NotImplementedError

@@ -1,6 +1,7 @@
 //! Compares a new version with the one on other pods. After a trial, this goes on until the rollout ends, which for a
 //! canary can take days.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
@@ -10,57 +11,86 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use super::context::Context;
-use super::state::{Action, State};
-use crate::rollout::{CanaryCalls, Cause, Failure};
+use super::probe::Parts;
+use super::state::{Action, ModelVersion, State};
+use crate::rollout::{CanaryCalls, Cause, Failure, Watch};
 
 /// How long a new version may leave calls unanswered. Some backends compile a model at its first call.
 pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 const INTERVAL: Duration = Duration::from_secs(1);
 
+/// For each watched model, the served models whose calls reach it, with their calls before its present version.
+type Reach = BTreeMap<String, (Watch, BTreeMap<String, Comparison>)>;
+
 pub(super) async fn run(context: &Context) {
+    let mut reach = Reach::new();
     loop {
         sleep(INTERVAL).await;
-        for (rollout, failure) in context.read(|state| rejections(state, Clock.now())) {
+        update_reach(context, &mut reach).await;
+        for (rollout, failure) in context.read(|state| rejections(state, &reach, Clock.now())) {
             warn!("rollout stopped: {failure}");
             context.update(|state| drop(state.saved.rejections.insert(rollout, failure)));
         }
         context.update(|state| {
-            let canaries = state
-                .saved
-                .watched
-                .iter()
-                .filter(|(_, watch)| watch.policy.canary.is_some());
-            let calls = canaries.filter_map(|(model, _)| {
-                let calls = state.routers.calls.get(model)?;
-                Some((
-                    model.clone(),
-                    CanaryCalls {
-                        canary: calls.own.all,
-                        stable: calls.peers.all,
-                    },
-                ))
+            let canaries = reach.iter().filter(|(_, (watch, _))| watch.policy.canary.is_some());
+            let totals = canaries.map(|(model, (_, callers))| {
+                let mut total = Comparison::default();
+                calls(state, callers).for_each(|(_, calls)| total.add(&calls));
+                let (canary, stable) = (total.own.all, total.peers.all);
+                (model.clone(), CanaryCalls { canary, stable })
             });
-            state.canaries = calls.collect();
+            state.canaries = totals.collect();
         });
     }
 }
 
+/// A router counts the call of an ensemble under the ensemble's name, whichever member fails it.
+async fn update_reach(context: &Context, reach: &mut Reach) {
+    let (mut watched, serving) = context.read(|state| (state.saved.watched.clone(), state.serving()));
+    watched.retain(|model, watch| serving.get(model) == Some(&watch.version));
+    reach.retain(|model, (old, _)| watched.get(model).is_some_and(|new| new.rollout == old.rollout));
+    if watched.is_empty() {
+        return;
+    }
+    for caller in ModelVersion::all(serving) {
+        let parts = Parts::of(context, &caller).await;
+        for part in parts.iter().flat_map(|parts| parts.0.keys()) {
+            let Some(&watch) = watched.get(&part.model) else {
+                continue;
+            };
+            let (known, callers) = reach.entry(part.model.clone()).or_default();
+            *known = watch;
+            // The model's own counts began with its load.
+            let earlier = context.read(|state| state.routers.calls.get(&caller.model).copied());
+            let earlier = earlier.filter(|_| *part != caller).unwrap_or_default();
+            callers.entry(caller.model.clone()).or_insert(earlier);
+        }
+    }
+}
+
+fn calls<'a>(
+    state: &'a State,
+    callers: &'a BTreeMap<String, Comparison>,
+) -> impl Iterator<Item = (&'a String, Comparison)> {
+    callers.iter().map(|(caller, earlier)| {
+        let all = state.routers.calls.get(caller).copied().unwrap_or_default();
+        (caller, all.since(earlier))
+    })
+}
+
 /// The rollouts whose version has passed here, and is now clearly worse than the other.
-fn rejections(state: &State, now: Moment) -> Vec<(u64, Failure)> {
+fn rejections(state: &State, reach: &Reach, now: Moment) -> Vec<(u64, Failure)> {
     let is_in_trial = |rollout| {
         let mut running = state.running.iter();
         running.any(|action| matches!(action, Action::RunTrial(trial) if trial.rollout == rollout))
     };
-    let watched = state.saved.watched.iter().filter(|(model, watch)| {
-        !watch.is_trusted()
-            && state.version_served(model) == Some(watch.version)
-            && !is_in_trial(watch.rollout)
-            && !state.saved.rejections.contains_key(&watch.rollout)
+    let watched = reach.values().filter(|(watch, _)| {
+        !watch.is_trusted() && !is_in_trial(watch.rollout) && !state.saved.rejections.contains_key(&watch.rollout)
     });
-    let found = watched.filter_map(|(model, watch)| {
-        let calls = state.routers.calls.get(model).copied().unwrap_or_default();
-        let detail =
-            against_peers(model, &calls, Tolerance::VERSION).or_else(|| ejection(state, model, PATIENCE, now))?;
+    let found = watched.filter_map(|(watch, callers)| {
+        let detail = calls(state, callers).find_map(|(caller, calls)| {
+            against_peers(caller, &calls, Tolerance::VERSION).or_else(|| ejection(state, caller, PATIENCE, now))
+        })?;
         Some((watch.rollout, Failure::new(Cause::ErrorRate, detail)))
     });
     found.collect()

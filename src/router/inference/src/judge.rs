@@ -190,14 +190,18 @@ impl<H> Table<H> {
             let Some(pod) = self.pods.get_mut(&address) else {
                 continue;
             };
+            let fails_sample = !is_last && pod.fails_sample(&model);
             let Some(record) = pod.records.get_mut(&model) else {
                 continue;
             };
+            // While a lone client waits, no other pod gets a call to compare with.
+            let usual = Outcomes::SLOW.max(record.longest().saturating_mul(LONGEST_FACTOR));
+            let hangs_alone = fails_sample && record.stall.is_some_and(|stall| stall.duration() >= usual);
             if is_last {
                 record.readmit();
             }
             let new = record.tick(fault, now);
-            if fault == Some(Fault::Latency) {
+            if fault == Some(Fault::Latency) || hangs_alone {
                 give_up_on_calls(pod, &model, new.is_some(), now);
             }
             let pod = Arc::clone(&pod.name);

@@ -101,13 +101,19 @@ impl<H> Pod<H> {
         }
     }
 
-    /// A new version begins without outcomes.
+    /// A new version begins without outcomes, and so do the ensembles that contain it.
     pub(crate) fn set_catalog(&mut self, catalog: Catalog, now: Moment) {
         self.records.retain(|name, _| catalog.contains_key(&**name));
+        let is_new = |name: &String| {
+            let earlier = self.catalog.as_ref().and_then(|earlier| earlier.get(name));
+            earlier
+                .zip(catalog.get(name))
+                .is_some_and(|(old, new)| old.versions.last() != new.versions.last())
+        };
         for (name, model) in &catalog {
             let version = model.versions.last().copied().unwrap_or_default();
             let record = self.records.entry(name.as_str().into()).or_default();
-            if record.version != version {
+            if record.version != version || model.members.iter().any(is_new) {
                 *record = Record::new(version);
                 self.poll.outcomes.remove(name);
             }
@@ -175,10 +181,12 @@ impl<H> Pod<H> {
 
     /// Whether it is ejected for the model, or fails its sample.
     pub(crate) fn is_failing(&self, model: &str) -> bool {
-        self.records.get(model).is_some_and(|record| record.ejected().is_some())
-            || self
-                .live_syncer()
-                .is_some_and(|it| it.samples.failed.contains_key(model))
+        self.records.get(model).is_some_and(|record| record.ejected().is_some()) || self.fails_sample(model)
+    }
+
+    pub(crate) fn fails_sample(&self, model: &str) -> bool {
+        self.live_syncer()
+            .is_some_and(|it| it.samples.failed.contains_key(model))
     }
 
     /// Whether its syncer is loading or repairing the model.
@@ -212,7 +220,7 @@ impl<H> Pod<H> {
         let share = self.candidate(model).and_then(|candidate| candidate.percent);
         [
             self.policy(call).is_none(),
-            self.is_failing(model),
+            self.parts(model).any(|part| self.is_failing(part)),
             self.is_retired,
             self.suspects.contains_key(model),
             // A canary gets only stateless inferences.

@@ -38,7 +38,7 @@ pub(super) struct Candidates {
     #[arg(long, value_parser = ["overlap", "recreate"])]
     strategy: Option<String>,
     /// One pod takes the version and this share of the model's stateless calls, until `model promote` or `model rollback`
-    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(1..100), conflicts_with = "more")]
+    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(1..=99), conflicts_with = "more")]
     canary: Option<u8>,
     /// Keep the version even if it fails more calls or is slower, as after a deliberate change of its inputs
     #[arg(long)]
