@@ -52,8 +52,8 @@ pub(super) struct Oracle {
     halted: Stopwatch,
     /// Each volume with each server that has ever had it.
     locations: BTreeSet<(VolumeId, usize)>,
-    /// When each volume last got a copy on a server that never had one.
-    moved: BTreeMap<VolumeId, Micros>,
+    /// For each volume, the servers that got a copy although they never had one, and when.
+    moved: BTreeMap<VolumeId, BTreeMap<usize, Micros>>,
     /// The volumes that the committed inventory has ever had.
     recorded: BTreeSet<VolumeId>,
     unfenced: Stopwatch,
@@ -180,13 +180,15 @@ impl Oracle {
         }
     }
 
-    /// Whether a volume must be fenced: it moved recently, is writable, and all its servers are serving, so that its
-    /// bucket has room for a new volume.
+    /// Whether a volume must be fenced: the master lists a recent copy, which cached locations lack, the volume is
+    /// writable, and all its servers are serving, so that its bucket has room for a new volume.
     fn needs_fence(&self, tier: &Tier, servers: &Servers, id: VolumeId) -> bool {
         let topology = &servers.master.topology;
-        self.moved
-            .get(&id)
-            .is_some_and(|at| (at + PROPAGATION..at + FENCE).contains(&tier.now))
+        let copied_at = |holder: &str| self.moved.get(&id)?.get(&server(holder));
+        topology
+            .copies(id)
+            .filter_map(|(holder, _, _)| copied_at(holder))
+            .any(|at| (at + PROPAGATION..at + FENCE).contains(&tier.now))
             && topology.takes_writes(id)
             && topology
                 .copies(id)
@@ -196,7 +198,7 @@ impl Oracle {
     pub(super) fn repaired(&mut self, now: Micros, step: &Step) {
         for to in step.new_copies().0 {
             if self.locations.insert((step.volume(), server(to))) {
-                self.moved.insert(step.volume(), now);
+                self.moved.entry(step.volume()).or_default().insert(server(to), now);
             }
         }
     }
