@@ -25,6 +25,7 @@ mod maintenance;
 #[cfg(test)]
 mod opening;
 #[cfg(test)]
+mod outlook;
 mod packet_loss;
 #[cfg(test)]
 mod pause;
