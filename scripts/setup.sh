@@ -137,6 +137,8 @@ missing_packages() { # missing_packages [--dev|--bench|--compat]
     have xfs_io || printf 'xfsprogs\n'
     have mkfs.btrfs || printf 'btrfs-progs\n'
     have mkfs.ext4 || printf 'e2fsprogs\n'
+    # A mail server for notifications.
+    /usr/bin/python3 -c 'import aiosmtpd' >/dev/null 2>&1 || printf 'python3-aiosmtpd\n'
     # For faults of hosts.
     have nft || printf 'nftables\n'
     have pkill || printf 'procps\n'

@@ -134,7 +134,7 @@ def an_oversized_model_is_recreated_and_sequences_end_first():
     assert all(caller.factor("steps", sequence_id=id, sequence_start=True) == 2 for id in ids)
     quorate("model deploy steps 2 --no-wait")
     for _ in range(10):
-        until("a pod waits for its sequences", lambda: "draining" in quorate("status", codes=(0, 5)))
+        until("a pod waits for its sequences", lambda: "draining" in quorate("status --verbose", codes=(0, 5)))
         assert all(caller.factor("steps", sequence_id=id) == 2 for id in ids)
     assert all(caller.factor("steps", sequence_id=id, sequence_end=True) == 2 for id in ids)
     quorate("model deploy steps 2")

@@ -105,7 +105,10 @@ fn a_master_whose_writes_are_paused_is_found() -> Result<()> {
     ensure!(output.contains("writes are paused"), "{output}");
     cluster.master().call("CLIENT UNPAUSE")?;
     until("the finding to clear", || {
-        Ok(!cluster.control.output_of("status")?.contains("master.refuses"))
+        Ok(!cluster
+            .control
+            .output_of("status --verbose")?
+            .contains("master.refuses"))
     })?;
     ensure!(cluster.call("DBSIZE")? == keys, "a test write has left a key");
     Ok(())

@@ -196,8 +196,8 @@ fn an_acknowledging_replica_that_bypasses_the_proxy_raises_an_alarm() {
         file: end[0].clone().unwrap(),
         position: end[1].as_ref().unwrap().parse::<u32>().unwrap().to_le_bytes(),
     };
-    let alarm = || lab.await_output(&["status"], "bypasses the agent's proxy", RECOVERY);
-    let calm = String::from_utf8(lab.run(&["status"]).unwrap().stdout).unwrap();
+    let alarm = || lab.await_output(&["status", "--verbose"], "bypasses the agent's proxy", RECOVERY);
+    let calm = String::from_utf8(lab.run(&["status", "--verbose"]).unwrap().stdout).unwrap();
     assert!(
         !calm.replace("\n  ", " ").contains("bypasses the agent's proxy"),
         "{calm}"

@@ -51,7 +51,7 @@ async fn a_primary_with_a_hung_disk_is_replaced_and_loses_nothing() {
     lab.wait("another primary", RECOVERY, is_replaced).unwrap();
     alone.goes_on_without_loss(workload).await;
     assert!(
-        !lab.run(&["status"]).unwrap().status.success(),
+        !lab.run(&["status", "--verbose"]).unwrap().status.success(),
         "healthy with a hung disk"
     );
     disk.heal();
@@ -94,7 +94,8 @@ fn a_full_disk_costs_neither_writes_nor_epochs() {
         "the primary's disk was full: another one after {:?}",
         Clock.now().since(since)
     );
-    lab.await_output(&["status"], "disk full: ", RECOVERY).unwrap();
+    lab.await_output(&["status", "--verbose"], "disk full: ", RECOVERY)
+        .unwrap();
     lab.await_output(&["doctor"], "disk.full", RECOVERY).unwrap();
     let info = lab.info().unwrap();
     session(&info, &info.routers[0].rw)
@@ -159,7 +160,7 @@ fn with_room_on_two_disks_writes_continue_or_the_alarm_names_the_third() {
     for node in [&primary, other] {
         fill(&home(lab, node)).unwrap();
     }
-    lab.await_output(&["status"], "no write is acknowledged", RECOVERY)
+    lab.await_output(&["status", "--verbose"], "no write is acknowledged", RECOVERY)
         .unwrap();
     std::thread::sleep(A_WHILE);
     for node in [&primary, behind] {
@@ -171,7 +172,7 @@ fn with_room_on_two_disks_writes_continue_or_the_alarm_names_the_third() {
     };
     let advice = format!("first free space on the disk of {other}");
     until("writes, or that advice", || {
-        let status = String::from_utf8(lab.run(&["status"])?.stdout)?;
+        let status = String::from_utf8(lab.run(&["status", "--verbose"])?.stdout)?;
         let is_advised = status.replace("\n  ", " ").contains(&advice);
         if is_advised {
             free(&home(lab, other))?;
@@ -187,7 +188,9 @@ fn with_room_on_two_disks_writes_continue_or_the_alarm_names_the_third() {
 /// Waits for the alarm's `--unprotected` command and runs it as printed; then a client writes. Returns the status
 /// output.
 pub(crate) fn go_on_alone(lab: &Lab) -> String {
-    let output = lab.await_output(&["status"], "--unprotected` lets", RECOVERY).unwrap();
+    let output = lab
+        .await_output(&["status", "--verbose"], "--unprotected` lets", RECOVERY)
+        .unwrap();
     let advice = output.split('`').find(|part| part.ends_with("--unprotected")).unwrap();
     let words: Vec<&str> = advice.split(' ').skip(1).chain(["--detach"]).collect();
     lab.must(&words).unwrap();

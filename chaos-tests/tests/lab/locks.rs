@@ -27,7 +27,11 @@ fn held(alone: &Alone, how: &[&str]) {
     }
     let since = Clock.now();
     let report = lab
-        .await_output(&["status"], &format!("connection {} ", holder.id), RECOVERY)
+        .await_output(
+            &["status", "--verbose"],
+            &format!("connection {} ", holder.id),
+            RECOVERY,
+        )
         .unwrap();
     assert!(report.contains("writes wait for a lock"), "{report}");
     std::thread::sleep(HELD.saturating_sub(Clock.now().since(since)));
@@ -101,7 +105,10 @@ fn a_lock_wait_behind_a_long_statement_causes_no_failover() {
     std::thread::sleep(Duration::from_millis(300));
     query_server(&mut backup, "FLUSH TABLES WITH READ LOCK");
     let named = format!("behind a statement of connection {} ", long.id);
-    alone.lab.await_output(&["status"], &named, RECOVERY).unwrap();
+    alone
+        .lab
+        .await_output(&["status", "--verbose"], &named, RECOVERY)
+        .unwrap();
     long.reply().unwrap();
     backup.reply().unwrap();
     drop(backup);
@@ -292,7 +299,10 @@ async fn the_holder_of_a_table_lock_that_blocks_clients_is_named() {
     let text = "has locked app.locked";
     let doctor = alone.lab.await_output(&["doctor"], text, RECOVERY).unwrap();
     assert!(doctor.contains("KILL"), "{doctor}");
-    alone.lab.await_output(&["status"], text, RECOVERY).unwrap();
+    alone
+        .lab
+        .await_output(&["status", "--verbose"], text, RECOVERY)
+        .unwrap();
 }
 
 fn client(info: &Info, node: &str, statements: &str) -> std::process::Command {

@@ -327,7 +327,7 @@ async fn own_tables_that_were_altered_are_written_or_reported() {
     alone.lab.await_output(&["doctor"], advice, RECOVERY).unwrap();
     alone
         .lab
-        .await_output(&["status"], "but the next failover may not open", RECOVERY)
+        .await_output(&["status", "--verbose"], "but the next failover may not open", RECOVERY)
         .unwrap();
     admin.query_drop(advice).await.unwrap();
     let migrated = async {

@@ -77,7 +77,7 @@ async fn a_tier_is_upgraded_node_by_node_under_load_and_loses_nothing() {
     lab.wait_healthy(RECOVERY).unwrap();
     lab.must(&["switchover", "--why", "upgrade"]).unwrap();
     let last = status.primary.as_ref().unwrap();
-    lab.await_output(&["status"], &format!("upgrade {last}"), RECOVERY)
+    lab.await_output(&["status", "--verbose"], &format!("upgrade {last}"), RECOVERY)
         .unwrap();
     workload.wait_for(50, RECOVERY).await.unwrap();
     upgrade(&alone, last).await;

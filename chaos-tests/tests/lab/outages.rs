@@ -252,7 +252,7 @@ async fn two_lost_replicas_are_reported_as_lost() {
         .lab
         .wait("the truth", RECOVERY, |status| status.phase == "blocked")
         .unwrap();
-    let output = alone.lab.run(&["status"]).unwrap();
+    let output = alone.lab.run(&["status", "--verbose"]).unwrap();
     let text = String::from_utf8_lossy(&output.stdout).replace("\n  ", " ");
     assert_eq!(output.status.code(), Some(4), "{text}");
     assert!(text.contains("every replica is missing"), "{text}");
@@ -392,8 +392,12 @@ async fn a_router_that_cannot_log_in_is_reported() {
         .unwrap();
     lab.await_output(&["doctor"], "ACCOUNT UNLOCK", RECOVERY).unwrap();
     lab.must(&["lab", "restart", "r1"]).unwrap();
-    lab.await_output(&["status"], "router r1 cannot check clients' logins", RECOVERY)
-        .unwrap();
+    lab.await_output(
+        &["status", "--verbose"],
+        "router r1 cannot check clients' logins",
+        RECOVERY,
+    )
+    .unwrap();
     lab.await_output(&["doctor"], "router.login", RECOVERY).unwrap();
     conn.query_drop("ALTER USER quorate_router@localhost ACCOUNT UNLOCK")
         .await

@@ -84,7 +84,7 @@ async fn a_node_with_an_unreachable_proxy_is_reported_and_does_not_stay_elected(
     let hidden = lab.status().unwrap().ack_set.swap_remove(0);
     misdeclare(lab, std::slice::from_ref(&hidden));
     lab.await_output(
-        &["status"],
+        &["status", "--verbose"],
         &format!("cannot connect to {hidden} at 127.0.0.1:9"),
         RECOVERY,
     )
@@ -126,7 +126,7 @@ async fn a_primary_that_no_router_reaches_hands_over() {
     fs::write(&path, text.replace("\ndoor:\n", "\ndoor:\n  routers: [another]\n")).unwrap();
     nemesis::kill_agent(lab, &hidden).unwrap();
     let shut_out = format!("cannot connect to {hidden}");
-    lab.await_output(&["status"], &shut_out, RECOVERY).unwrap();
+    lab.await_output(&["status", "--verbose"], &shut_out, RECOVERY).unwrap();
     lab.wait_healthy(RECOVERY).unwrap();
     // Without the router's report, the supervisors have no evidence against the node.
     nemesis::freeze_router(lab, "r1").unwrap();
@@ -203,10 +203,11 @@ fn without_a_quorum_readers_avoid_a_replica_that_hangs() {
     for supervisor in ["s2", "s3"] {
         nemesis::freeze_supervisor(lab, supervisor).unwrap();
     }
-    lab.await_output(&["status"], "no failover is possible", RECOVERY)
+    lab.await_output(&["status", "--verbose"], "no failover is possible", RECOVERY)
         .unwrap();
     nemesis::freeze_server(lab, &hung).unwrap();
-    lab.await_output(&["status"], "has not answered", RECOVERY).unwrap();
+    lab.await_output(&["status", "--verbose"], "has not answered", RECOVERY)
+        .unwrap();
     assert_eq!(lab.status().unwrap().leader(), None);
     let ro = lab.info().unwrap().routers.swap_remove(0).ro;
     let clients = [(); 4].map(|()| TcpStream::connect(&ro).unwrap());

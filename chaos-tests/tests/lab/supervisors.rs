@@ -133,7 +133,7 @@ async fn a_supervisor_whose_log_is_behind_reports_an_unknown_state() {
     nemesis::freeze_supervisor(lab, other).unwrap();
     let status_shows = |text: &str| {
         let status = lab
-            .await_output(&["--api", &late_api, "status"], text, RECOVERY)
+            .await_output(&["--api", &late_api, "status", "--verbose"], text, RECOVERY)
             .unwrap();
         assert!(status.contains("UNKNOWN"), "{status}");
         let doctor = lab.run(&["--api", &late_api, "--json", "doctor"]).unwrap().stdout;
@@ -158,7 +158,7 @@ async fn a_supervisor_whose_log_is_behind_reports_an_unknown_state() {
     status_shows("is empty, and m");
 
     nemesis::thaw_supervisor(lab, other).unwrap();
-    let both = ["--api", &late_api, "--api", &other_api, "status"];
+    let both = ["--api", &late_api, "--api", &other_api, "status", "--verbose"];
     lab.await_output(&both, "writes continue meanwhile", RECOVERY).unwrap();
     nemesis::thaw_supervisor(lab, leader).unwrap();
     lab.wait_healthy(RECOVERY).unwrap();

@@ -226,7 +226,9 @@ fn memory(world: &World) -> Result<()> {
         World::master_among(&others, "a")
     };
     world.until("another master", || Ok(successor().is_ok()))?;
-    world.until("a finding", || Ok(world.output_of("status")?.contains("node.stray")))?;
+    world.until("a finding", || {
+        Ok(world.output_of("status --verbose")?.contains("node.stray"))
+    })?;
     // A supervisor may have replaced it, or its own agent, and their messages differ.
     world.until("an event", || Ok(world.output_of("events")?.contains(&lost.address)))?;
     let (add, other) = (["redis", "add", "--delete-its-data", &lost.address], successor()?);

@@ -11,9 +11,9 @@ use quorate_dns::Freshness;
 use reqwest::Method;
 
 use crate::rest::{
-    ActionReply, DoctorView, EpochList, EpochView, EventPage, ExplainView, PauseRequest, RaftView, ReasonRequest,
-    RebuildRequest, RemoveSupervisorRequest, RouteView, RouterCertificate, RouterCertificateRequest, SwitchoverRequest,
-    TransferRequest,
+    ActionReply, AvailabilityView, DoctorView, EpochList, EpochView, EventPage, ExplainView, PauseRequest, RaftView,
+    ReasonRequest, RebuildRequest, RemoveSupervisorRequest, RouteView, RouterCertificate, RouterCertificateRequest,
+    SwitchoverRequest, TransferRequest,
 };
 
 mod call;
@@ -113,6 +113,16 @@ impl Client {
     /// If there is no leader.
     pub async fn doctor(&self) -> Result<DoctorView, ClientError> {
         self.read(&self.path("/v1/doctor", &[])).await
+    }
+
+    /// The availability in a month, `YYYY-MM`, or else in the current one.
+    ///
+    /// # Errors
+    /// If no supervisor answers, or the month is invalid.
+    pub async fn availability(&self, month: Option<&str>) -> Result<AvailabilityView, ClientError> {
+        let query = month.map(|month| format!("?month={}", escape(month)));
+        self.read(&format!("/v1/availability{}", query.unwrap_or_default()))
+            .await
     }
 
     /// The committed decisions after a log index, or the newest ones.

@@ -95,6 +95,8 @@ pub struct Counts {
 pub struct SyncerStatus {
     /// The pod's name.
     pub pod: String,
+    /// The machine that the pod runs on.
+    pub host: Option<String>,
     /// The pod's pool.
     pub pool: String,
     /// Whether Triton serves every model of the pool.

@@ -37,6 +37,7 @@ pub mod page;
 pub mod pki;
 pub mod preauth_limit;
 mod process_info;
+pub mod records;
 pub mod redis;
 pub mod rest;
 pub mod s3;

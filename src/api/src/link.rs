@@ -150,6 +150,8 @@ pub enum ToSupervisor {
     S3(crate::s3::Report),
     /// From a router, about the requests of its Redis and S3 clients.
     Clients(crate::clients::Report),
+    /// From another supervisor: its records of availability and notifications.
+    Records(crate::records::Records),
 }
 
 /// The Redis and SeaweedFS clusters in one supervisor's configuration.

@@ -8,6 +8,7 @@
 //! action, `VitalsView` a cluster's availability and lag, and `ForecastView` the predicted outcome of a failover.
 
 mod action;
+mod availability;
 mod backup;
 mod backup_operation;
 mod doctor;
@@ -17,6 +18,7 @@ mod event;
 mod explain;
 mod inference;
 mod mariadb;
+mod notify;
 mod operation;
 mod overview;
 mod pause;
@@ -28,6 +30,7 @@ mod router;
 mod seaweedfs;
 mod server;
 mod severity;
+mod site;
 mod status;
 mod summary;
 mod token;
@@ -36,6 +39,7 @@ pub use action::{
     ActionReply, PauseRequest, ReasonRequest, RebuildPlan, RebuildRequest, SwitchoverPlan, SwitchoverRequest,
     TransferRequest,
 };
+pub use availability::{AvailabilityQuery, AvailabilityView, OutageView, ServiceAvailability};
 pub use backup::{BackupClusterView, BackupRunView, BackupStatus};
 pub use backup_operation::{
     AdoptEventRequest, BackupFindRequest, BackupListRequest, BackupPruneRequest, BackupRequest, BackupVerifyRequest,
@@ -48,6 +52,7 @@ pub use event::{EventPage, EventQuery, EventView};
 pub use explain::{ExplainView, ReasonView, ViolationView};
 pub use inference::{InferencePod, InferencePodState, InferenceStatus};
 pub use mariadb::{ClusterStatus, ForecastView, NodeRoleView, NodeStatus, PhaseView, RebuildStepView, RebuildView};
+pub use notify::{DeliveryView, NotifyTestReply};
 pub use operation::{IDEMPOTENCY_KEY, JobList, JobStateView, JobView, MaintenanceRequest, OperationReply};
 pub use overview::{ClusterSummary, Health, HistoryView, Overview, SampleView, SeriesView};
 pub use pause::{HeldBackView, PauseView};
@@ -62,10 +67,11 @@ pub use redis_operation::{
 pub use route::{EndpointView, RouteView};
 pub use router::{RouterCertificate, RouterCertificateRequest, RouterStatus};
 pub use seaweedfs::{
-    PolicyView, RunningView, SeaweedfsStatus, StorageDrainRequest, StoragePolicyRequest, StorageRepairRequest,
-    StorageScrubRequest, VolumeServerView,
+    PolicyView, RunningView, SeaweedfsStatus, StorageDrainRequest, StorageLossView, StoragePolicyRequest,
+    StorageRepairRequest, StorageScrubRequest, VolumeServerView,
 };
 pub use server::{EngineView, NodeStateView, ServerRole, ServerView, VitalsView};
 pub use severity::SeverityView;
+pub use site::{HostState, HostView, HostedRole, HostedServer, Outcome, Service, ServiceForecast, SiteView};
 pub use status::{ClusterQuery, StatusView};
 pub use token::{AccessRole, CallerView, TokenError, TokenRecord, Tokens, token_hash};

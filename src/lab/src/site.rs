@@ -47,6 +47,7 @@ pub(crate) fn site(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<Site> {
         supervisors: supervisors.collect::<anyhow::Result<_>>()?,
         raft_profile: spec.raft_profile,
         kubernetes: None,
+        notify: None,
         mariadb: mariadb.map(|it| lab.mariadb(it)).collect::<anyhow::Result<_>>()?,
         redis: redis.collect(),
         seaweedfs: spec

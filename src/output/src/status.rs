@@ -7,6 +7,7 @@ use quorate_api::rest::{
 };
 
 use self::hosts::{NOTE, Row, print_servers};
+pub use self::site::print_without;
 use super::time;
 use crate::{Console, Page, Tone};
 
@@ -14,6 +15,7 @@ mod backup;
 mod engines;
 mod hosts;
 mod inference;
+mod site;
 #[cfg(test)]
 mod width_test;
 
@@ -31,21 +33,52 @@ pub const fn tone(state: Health) -> Tone {
     }
 }
 
-/// The overall state, then each cluster and the supervisors.
+/// How much of a status is printed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Detail {
+    Hosts,
+    Servers,
+}
+
+/// The overall state and the hosts, then each cluster and the supervisors.
 pub fn print(console: Console, view: &StatusView) {
     let mut page = Page::new(console);
-    print_tier(&mut page, view);
+    print_tier(&mut page, view, Detail::Servers);
     console.line(page);
 }
 
-fn print_tier(page: &mut Page, view: &StatusView) {
+/// The overall state, the hosts and the findings. A status without hosts is printed in full.
+pub fn print_short(console: Console, view: &StatusView) {
+    let mut page = Page::new(console);
+    print_tier(&mut page, view, Detail::Hosts);
+    console.line(page);
+}
+
+fn print_tier(page: &mut Page, view: &StatusView, detail: Detail) {
     let overview = view.summarize();
     let state = overview.state.to_string().to_uppercase();
     page.line(format_args!("{state}: {}", overview.summary));
     if overview.clusters.is_empty() {
         page.line("no cluster to show: all were removed, or this token is for other clusters");
     }
+    view.site.iter().for_each(|it| site::print_hosts(page, it));
     overview.clusters.iter().for_each(|it| print_holds(page, it));
+    match view.site.as_ref().filter(|_| detail == Detail::Hosts) {
+        Some(site) => {
+            site::print_services(page, view);
+            site::print_findings(page, view, site);
+        }
+        None => print_servers_of_all(page, view, &overview.supervisors),
+    }
+    if !view.from_leader {
+        page.line(format_args!(
+            "{} answered and is not the leader: this is its local view",
+            view.answered_by
+        ));
+    }
+}
+
+fn print_servers_of_all(page: &mut Page, view: &StatusView, supervisors: &[SupervisorStatus]) {
     view.clusters.iter().for_each(|it| print_cluster(page, it));
     view.redis.iter().for_each(|it| engines::print_redis(page, it));
     view.seaweedfs.iter().for_each(|it| engines::print_seaweedfs(page, it));
@@ -53,7 +86,7 @@ fn print_tier(page: &mut Page, view: &StatusView) {
     if let Some(status) = &view.backup {
         backup::print(page, status);
     }
-    print_supervisors(page, &overview.supervisors);
+    print_supervisors(page, supervisors);
     if !view.routers.is_empty() {
         let rows = view.routers.iter().map(|it| {
             let id = (it.id.clone(), Tone::Strong);
@@ -65,12 +98,6 @@ fn print_tier(page: &mut Page, view: &StatusView) {
             }
         });
         print_servers(page, &["router", "heard", "version"], rows.collect());
-    }
-    if !view.from_leader {
-        page.line(format_args!(
-            "{} answered and is not the leader: this is its local view",
-            view.answered_by
-        ));
     }
 }
 

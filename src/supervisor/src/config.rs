@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 mod backup;
 mod check;
 mod kubernetes;
+mod notify;
 mod policy;
 mod redis;
 mod seaweedfs;
@@ -21,6 +22,8 @@ mod seaweedfs;
 pub use backup::BackupConfig;
 pub use check::ConfigError;
 pub use kubernetes::{KubernetesConfig, RouterCertificatesConfig};
+pub(crate) use notify::parse_url;
+pub use notify::{NotifyConfig, SmtpConfig, SmtpTls, WebhookConfig};
 pub use policy::{EmptyAckSetConfig, PolicyConfig, ReadFenceConfig};
 pub use redis::{RedisConfig, RedisGrace, RedisPolicy, RepairConfig};
 pub use seaweedfs::{SeaweedfsConfig, SeaweedfsTls};
@@ -56,6 +59,9 @@ pub struct Config {
         deserialize_with = "backup::section"
     )]
     pub backup: Option<BackupConfig>,
+    /// Who is told about failures; nobody unless set. All supervisors should have the same.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notify: Option<NotifyConfig>,
     /// All supervisors, this one included.
     pub peers: Vec<PeerConfig>,
     /// The listen addresses.

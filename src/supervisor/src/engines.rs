@@ -20,6 +20,7 @@ use crate::clocks::Clocks;
 use crate::config::{Config, RedisConfig};
 use crate::metric;
 use crate::network::Network;
+use crate::records::{RecordStore, save_periodically};
 use crate::redis::{self, RedisController};
 use crate::runner::{Controller, Environment, Event, Handle, Runner, Settings, Votes, spawn};
 use crate::seaweedfs::{self, SeaweedfsController};
@@ -38,6 +39,7 @@ pub(crate) struct Engines {
     pub(crate) clients: Arc<ClientReports>,
     pub(crate) clocks: Arc<Clocks>,
     pub(crate) network: Network,
+    pub(crate) records: Arc<RecordStore>,
 }
 
 impl Engines {
@@ -45,8 +47,11 @@ impl Engines {
     pub(crate) fn start(config: &Config, settings: &Settings, environment: &Environment) -> io::Result<Self> {
         let mut engines = Self {
             redis_config: config.redis.clone(),
+            records: Arc::new(RecordStore::load(&config.data_dir)),
             ..Self::default()
         };
+        let (records, stop) = (engines.records.clone(), environment.stop.clone());
+        (environment.tasks).spawn(save_periodically(records, config.data_dir.clone(), stop));
         engines.declarations.voter = config.me();
         for (name, cluster) in &config.redis {
             let (spec, controller, driver) =
@@ -116,6 +121,7 @@ impl Engines {
             ToSupervisor::SeaweedfsAgent(report) => self.seaweedfs.get(cluster)?.deliver(reported(peer, *report)),
             ToSupervisor::Backup(report) => self.backup.as_ref()?.deliver(reported(peer, *report)),
             ToSupervisor::Clients(report) => self.clients.receive(Clock.now(), cluster, report),
+            ToSupervisor::Records(records) => self.records.receive(records),
             ToSupervisor::Declarations(theirs) => {
                 let Declarations {
                     voter,

@@ -20,6 +20,7 @@ pub mod runner;
 mod s3_routers;
 pub mod seaweedfs;
 
+mod availability;
 mod backup;
 mod certificates;
 mod clients;
@@ -33,7 +34,10 @@ mod kubernetes;
 mod link;
 mod metric;
 mod network;
+mod notify;
+mod records;
 mod run;
+mod site;
 mod stragglers;
 mod tier;
 mod traces;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use metrics::{Gauge, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
-use quorate_api::rest::{SeaweedfsStatus, SeverityView};
+use quorate_api::rest::{AvailabilityView, SeaweedfsStatus, SeverityView};
 use quorate_api::tls::Validity;
 use quorate_model::mariadb::{NodeState, Phase, Plan, Task};
 use quorate_model::{Moment, NodeId};
@@ -32,9 +32,37 @@ pub(crate) fn install() -> Option<PrometheusHandle> {
         let handle = builder.and_then(|builder| builder.install_recorder()).ok();
         describe();
         describe_nodes();
+        describe_site();
         handle
     };
     EXPORTER.get_or_init(install).clone()
+}
+
+fn describe_site() {
+    describe_gauge!(
+        "quorate_availability_seconds",
+        "Time of the current month in which the service was `up`, `down` or `unknown`"
+    );
+    describe_gauge!(
+        "quorate_availability_budget_seconds",
+        "Downtime that 99.99 % still allows the service in the current month; negative once exceeded"
+    );
+    describe_counter!(
+        "quorate_notifications_total",
+        "Notifications by channel and outcome: `sent`, `retried` or `dropped`"
+    );
+}
+
+/// Exports the availability in the current month.
+pub(crate) fn availability(report: &AvailabilityView) {
+    for it in &report.services {
+        let service = it.service.to_string().to_lowercase();
+        for (state, ms) in [("up", it.up_ms), ("down", it.down_ms), ("unknown", it.unknown_ms)] {
+            gauge!("quorate_availability_seconds", "service" => service.clone(), "state" => state)
+                .set(ms as f64 / 1000.0);
+        }
+        gauge!("quorate_availability_budget_seconds", "service" => service).set(it.budget_left_ms as f64 / 1000.0);
+    }
 }
 
 fn describe_other_engines() {

@@ -10,7 +10,9 @@
 mod acceptor;
 mod act;
 mod api;
+mod assemble;
 mod auth;
+mod availability;
 mod backup;
 mod cluster_ref;
 mod clusters;
@@ -23,6 +25,7 @@ mod history;
 mod idempotency;
 mod jobs;
 mod keys;
+mod monitor;
 mod operation;
 mod page;
 mod read;

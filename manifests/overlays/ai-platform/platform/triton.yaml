@@ -378,6 +378,10 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        - name: QUORATE_HOST
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
         image: localhost/quorate:0.4.0
         livenessProbe:
           failureThreshold: 6

@@ -91,6 +91,7 @@ fn select(view: &mut StatusView, selector: &str) {
     let keeps = |engine: EngineView, name: &str| {
         engine.selects(name, selector) || (keeps_others && engine != EngineView::Mariadb)
     };
+    view.site = None;
     view.clusters.retain(|it| keeps(EngineView::Mariadb, &it.name));
     view.redis.retain(|it| keeps(EngineView::Redis, &it.name));
     view.seaweedfs.retain(|it| keeps(EngineView::Seaweedfs, &it.name));

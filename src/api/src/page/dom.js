@@ -33,7 +33,7 @@ function morph(old, fresh) {
 const TONES = {
   good: ["healthy", "leader", "follower", "succeeded", "serving", "ready", "deployed"],
   warn: ["degraded", "joining", "lagging", "rebuilding", "learner", "unknown", "warning", "cancelling", "cancelled",
-    "draining", "rolling out", "canary", "rolled back", "syncing", "not ready"],
+    "draining", "rolling out", "canary", "rolled back", "syncing", "not ready", "maintenance"],
   bad: ["unavailable", "critical", "down", "silent", "stuck", "diverged", "unreachable", "absent", "failed", "refused", "rejected"],
 };
 export const tone = word => Object.keys(TONES).find(it => TONES[it].includes(word)) ?? "dim";

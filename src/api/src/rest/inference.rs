@@ -30,6 +30,9 @@ pub struct InferencePod {
     pub name: String,
     /// The address of its HTTP port.
     pub address: String,
+    /// The machine that it runs on, if a syncer reports one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
     /// Its pool, if a syncer reports one.
     pub pool: Option<String>,
     /// Whether it gets calls.

@@ -81,6 +81,22 @@ pub struct VolumeServerView {
     pub only_copies: u32,
     /// The number of further volumes that it has room for.
     pub free: u64,
+    /// The effect of losing all volume servers on its host. None while servers are still registering.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub without_host: Option<StorageLossView>,
+}
+
+/// The effect of losing some volume servers.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct StorageLossView {
+    /// The volumes with data that have no copy elsewhere.
+    pub unreadable: usize,
+    /// How many of them have a replication of one copy.
+    pub unreplicated: usize,
+    /// The buckets that could not be written.
+    pub unwritable: usize,
+    /// Whether they could not be written even if all other servers had room.
+    pub lacks_servers: bool,
 }
 
 /// A replication policy, and how far it is met.

@@ -3,7 +3,9 @@
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::{BackupStatus, ClusterStatus, InferenceStatus, Overview, RedisStatus, RouterStatus, SeaweedfsStatus};
+use super::{
+    BackupStatus, ClusterStatus, InferenceStatus, Overview, RedisStatus, RouterStatus, SeaweedfsStatus, SiteView,
+};
 
 /// Selects a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema, IntoParams)]
@@ -25,6 +27,9 @@ pub struct StatusView {
     /// The overall state. Supervisors older than 0.2.0 omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overview: Option<Overview>,
+    /// The hosts, if the token is valid for all clusters. Supervisors older than 0.4.0 omit them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<SiteView>,
     /// The MariaDB clusters.
     pub clusters: Vec<ClusterStatus>,
     /// The Redis Clusters.

@@ -1,15 +1,26 @@
 //! `explain`: prints the current plan, the actions that are held back, and the reasons.
 
-use quorate_api::rest::{ExplainView, HeldBackView, RedisStatus, SeaweedfsStatus, TroubleView};
+use quorate_api::rest::{ExplainView, HeldBackView, Outcome, RedisStatus, SeaweedfsStatus, TroubleView};
 use quorate_output::api::problem;
-use quorate_output::status::print_forecast;
+use quorate_output::status::{print_forecast, print_without};
 use quorate_output::time;
-use quorate_output::{Console, Exit};
+use quorate_output::{Console, Exit, Page};
 
 use super::connect::client;
-use super::global::{Global, Plain};
+use super::global::Global;
+use super::site::find_host;
 
-pub(super) async fn run(console: Console, global: &Global, _: Plain) -> anyhow::Result<Exit> {
+#[derive(Debug, Clone, clap::Args)]
+pub(super) struct ExplainOptions {
+    /// Show what each service would do if this host were lost now. Exits with 5 unless all would continue
+    #[arg(long, value_name = "HOST")]
+    without: Option<String>,
+}
+
+pub(super) async fn run(console: Console, global: &Global, options: ExplainOptions) -> anyhow::Result<Exit> {
+    if let Some(host) = &options.without {
+        return without(console, global, host).await;
+    }
     let view = client(global)?.explain().await.map_err(problem)?;
     if console.json {
         console.document(&view)?;
@@ -21,6 +32,21 @@ pub(super) async fn run(console: Console, global: &Global, _: Plain) -> anyhow::
     } else {
         Exit::Degraded
     })
+}
+
+async fn without(console: Console, global: &Global, name: &str) -> anyhow::Result<Exit> {
+    let status = client(&global.for_all_clusters())?.status().await.map_err(problem)?;
+    let host = find_host(&status, name)?;
+    if console.json {
+        console.document(host)?;
+    } else {
+        let mut page = Page::new(console);
+        page.line(format_args!("If {name} were lost now:"));
+        print_without(&mut page, host);
+        console.line(page);
+    }
+    let continues = host.forecast.iter().all(|it| it.outcome == Outcome::Continues);
+    Ok(if continues { Exit::Ok } else { Exit::Degraded })
 }
 
 fn print(console: Console, view: &ExplainView) {

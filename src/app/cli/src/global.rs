@@ -48,6 +48,16 @@ pub(crate) struct Global {
     pub(crate) cluster: Option<String>,
 }
 
+impl Global {
+    /// These options without a selected cluster.
+    pub(crate) fn for_all_clusters(&self) -> Self {
+        Self {
+            cluster: None,
+            ..self.clone()
+        }
+    }
+}
+
 /// The options of a command that applies to one cluster.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ClusterScoped<T: Args> {

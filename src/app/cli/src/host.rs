@@ -19,8 +19,12 @@ pub(super) struct HostOptions {
 
 impl HostOptions {
     pub(super) fn process(&self, build: BuildInfo) -> ProcessInfo {
-        let host = self.host.clone().and_then(|host| host.0);
+        let host = self.name();
         ProcessInfo { build, host }
+    }
+
+    pub(super) fn name(&self) -> Option<HostName> {
+        self.host.clone().and_then(|host| host.0)
     }
 }
 

@@ -7,6 +7,7 @@
 //! ```
 
 mod adopt;
+mod availability;
 mod backup;
 mod cluster;
 mod completions;
@@ -25,6 +26,7 @@ mod lab;
 mod maintenance;
 mod manifests;
 mod model;
+mod notify;
 mod operation;
 mod pause;
 mod pki;
@@ -37,6 +39,7 @@ mod route;
 mod secrets;
 mod serve;
 mod sidecar;
+mod site;
 #[cfg(test)]
 mod spelling_test;
 mod status;
@@ -79,10 +82,15 @@ enum Verb {
     Route(route::RouteOptions),
     /// Run a complete deployment on this machine, with real servers
     Lab(lab::LabOptions),
-    /// Show the state of all clusters and supervisors
+    /// Show the state of all hosts and services
     Status(ClusterScoped<status::StatusOptions>),
     /// Show what the supervisors are doing or waiting for, and why
-    Explain(ClusterScoped<Plain>),
+    Explain(ClusterScoped<explain::ExplainOptions>),
+    /// Show each service's availability and outages in a month
+    Availability(availability::AvailabilityOptions),
+    /// Test the notifications about failures
+    #[command(subcommand)]
+    Notify(notify::NotifyVerb),
     /// Switch the MariaDB primary to a replica without losing a write
     Switchover(ClusterScoped<switchover::SwitchoverOptions>),
     /// Replace a MariaDB node's data directory with a copy from another node
@@ -99,7 +107,7 @@ enum Verb {
     Doctor(ClusterScoped<Plain>),
     /// Write versions, status, configuration, logs and metrics into one archive, without secrets or row data
     SupportBundle(support::SupportOptions),
-    /// Take one node of any engine out of service, or return it
+    /// Take a host, or one node of any engine, out of service, or return it
     Maintenance(maintenance::MaintenanceOptions),
     /// List, follow or cancel long operations
     Job(job::JobOptions),
@@ -207,6 +215,8 @@ fn dispatch(console: Console, cli: Cli, build: BuildInfo) -> anyhow::Result<Exit
         Verb::Supervisor(options) => block_on(supervisor::run(console, &global, options)),
         Verb::Cluster(options) => block_on(cluster::run(console, &global, options)),
         Verb::SupportBundle(options) => block_on(support::run(console, &global, options)),
+        Verb::Availability(options) => block_on(availability::run(console, &global, options)),
+        Verb::Notify(verb) => block_on(notify::run(console, &global, verb)),
         Verb::Job(options) => block_on(job::run(console, &global, options)),
         Verb::Maintenance(options) => block_on(maintenance::run(console, &global, options)),
         Verb::Adopt(it) => block_on(adopt::run(console, &it.global(&global), it.options)),

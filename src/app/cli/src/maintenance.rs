@@ -1,4 +1,7 @@
-//! `maintenance`: takes one node of any engine out of service, or returns it.
+//! `maintenance`: takes a host, or one node of any engine, out of service, or returns it.
+
+mod host;
+mod plan;
 
 use std::time::Duration;
 
@@ -11,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use super::connect::client;
 use super::global::{ClusterScoped, Global};
 use super::operation;
-use super::pause::ReasonOptions;
+use super::pause::{ReasonOptions, span};
 
 /// How long a primary or master may take to hand over.
 const HANDOVER_MAX: Duration = Duration::from_secs(60);
@@ -25,35 +28,66 @@ pub(super) struct MaintenanceOptions {
 
 #[derive(Debug, Clone, clap::Subcommand)]
 enum MaintenanceVerb {
-    /// Take a node out of service. Waits until a MariaDB primary or Redis master has handed over
-    Start(ClusterScoped<NodeOptions>),
-    /// Return a node to service
-    End(ClusterScoped<NodeOptions>),
+    /// Take a node or a host out of service. Waits until its primaries and masters have handed over
+    Start {
+        #[command(flatten)]
+        target: ClusterScoped<NodeOptions>,
+        /// Go on although stopping the host would stop a service
+        #[arg(long, conflicts_with = "node")]
+        force: bool,
+    },
+    /// Return a node or a host to service. For a host, waits until redundancy is back, and spreads the Redis masters
+    End {
+        #[command(flatten)]
+        target: ClusterScoped<NodeOptions>,
+        /// How long to wait for a host's redundancy
+        #[arg(long, value_name = "TIME", value_parser = span, default_value = "30m", conflicts_with = "node")]
+        timeout: Duration,
+    },
 }
 
 #[derive(Debug, Clone, clap::Args)]
 struct NodeOptions {
-    /// The node's name or address, as shown by `quorate status`
-    node: String,
+    /// The node's name or address, as shown by `quorate status --verbose`
+    #[arg(required_unless_present = "host")]
+    node: Option<String>,
+    /// All servers on this machine, as shown by `quorate status`
+    #[arg(long, value_name = "HOST", conflicts_with = "node")]
+    host: Option<String>,
     #[command(flatten)]
     reason: ReasonOptions,
 }
 
 pub(super) async fn run(console: Console, global: &Global, options: MaintenanceOptions) -> anyhow::Result<Exit> {
-    let (on, within) = match options.verb {
-        MaintenanceVerb::Start(within) => (true, within),
-        MaintenanceVerb::End(within) => (false, within),
+    let (on, within) = match &options.verb {
+        MaintenanceVerb::Start { target, .. } => (true, target.clone()),
+        MaintenanceVerb::End { target, .. } => (false, target.clone()),
     };
-    let client = client(&within.global(global))?;
-    let ReasonRequest { cluster, why, dry_run } = within.options.reason.into();
+    let (of_site, client) = (client(global)?, client(&within.global(global))?);
+    let reason: ReasonRequest = within.options.reason.into();
+    if let Some(name) = within.options.host {
+        let host = host::Host::new(console, of_site, name, reason);
+        return match options.verb {
+            MaintenanceVerb::Start { force, .. } => host.start(force).await,
+            MaintenanceVerb::End { timeout, .. } => host.end(timeout).await,
+        };
+    }
+    let ReasonRequest { cluster, why, dry_run } = reason;
+    let before = if on { of_site.status().await.ok() } else { None };
     let request = MaintenanceRequest {
         cluster,
-        node: within.options.node,
+        node: within.options.node.unwrap_or_default(),
         on,
         why,
         dry_run,
     };
     let reply = client.maintenance(&request).await.map_err(problem)?;
+    for warning in before
+        .iter()
+        .flat_map(|status| plan::node_warnings(status, &reply, &request.node))
+    {
+        console.remark(format_args!("warning: {warning}"));
+    }
     if on && !dry_run {
         wait_for_handover(client, &reply, &request.node).await?;
     }

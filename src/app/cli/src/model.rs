@@ -44,6 +44,8 @@ enum ModelVerb {
         /// This pod's name in its pool [default: `pod` in the configuration, or the host name]
         #[arg(long, env = "QUORATE_POD", value_name = "NAME", hide_env_values = true)]
         pod: Option<String>,
+        #[command(flatten)]
+        host: super::host::HostOptions,
     },
 }
 
@@ -86,7 +88,11 @@ enum Request {
 pub(super) fn run(console: Console, global: &Global, options: ModelOptions) -> anyhow::Result<Exit> {
     match options.verb {
         ModelVerb::Serve(options) => role::registry(console, &options),
-        ModelVerb::Sync { role: options, pod } => role::syncer(console, &options, pod),
+        ModelVerb::Sync {
+            role: options,
+            pod,
+            host,
+        } => role::syncer(console, &options, pod, &host),
         ModelVerb::Request(request) => {
             let result =
                 client(global, options.registry).and_then(|client| super::block_on(send(console, &client, request)));

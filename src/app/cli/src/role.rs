@@ -81,9 +81,15 @@ pub(super) fn registry(console: Console, options: &RoleOptions) -> anyhow::Resul
     })
 }
 
-pub(super) fn syncer(console: Console, options: &RoleOptions, pod: Option<String>) -> anyhow::Result<Exit> {
+pub(super) fn syncer(
+    console: Console,
+    options: &RoleOptions,
+    pod: Option<String>,
+    host: &HostOptions,
+) -> anyhow::Result<Exit> {
     let run = |mut config: quorate_registry::syncer::Config, shutdown| {
         config.pod = pod.or(config.pod);
+        config.host = host.name().map(|name| name.to_string());
         Box::pin(quorate_registry::syncer::run(config, shutdown)).map_err(super::model::problem)
     };
     serve(console, options, "syncer", WORKERS, run)

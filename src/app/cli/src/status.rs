@@ -2,7 +2,7 @@
 
 use quorate_api::rest::{ClusterStatus, Health, PhaseView, StatusView};
 use quorate_output::api::problem;
-use quorate_output::status::print;
+use quorate_output::status::{print, print_short};
 use quorate_output::{Console, Exit};
 
 use super::connect::client;
@@ -13,6 +13,9 @@ pub(super) struct StatusOptions {
     /// Refresh every second until Ctrl-C
     #[arg(long)]
     watch: bool,
+    /// Show every server, as `--cluster` does for one cluster
+    #[arg(long, short)]
+    verbose: bool,
 }
 
 pub(super) async fn run(console: Console, global: &Global, options: StatusOptions) -> anyhow::Result<Exit> {
@@ -25,8 +28,10 @@ pub(super) async fn run(console: Console, global: &Global, options: StatusOption
             } else {
                 console.document(&view)?;
             }
-        } else {
+        } else if options.verbose {
             print(console, &view);
+        } else {
+            print_short(console, &view);
         }
         if !options.watch {
             return Ok(health(&view));

@@ -14,6 +14,7 @@ mod init;
 mod lab;
 mod lock_file;
 mod metrics;
+mod notify;
 mod operations;
 mod operator;
 mod page;

@@ -28,6 +28,7 @@ fn the_page_outlives_its_supervisor_and_acts_for_authorized_users() {
     browser.until("This token is not known here.");
     browser.run(enter, token.trim());
     browser.click("Log in");
+    show_servers(&browser);
     let page = browser.until("has been primary for");
     assert!(page.contains("lab admin") && !page.contains("Token"), "{page}");
 
@@ -85,6 +86,12 @@ fn the_page_outlives_its_supervisor_and_acts_for_authorized_users() {
     );
 }
 
+/// Unfolds the clusters.
+fn show_servers(browser: &Browser) {
+    browser.until("survives the loss of any one host");
+    browser.run("document.querySelector('#servers > summary').click()", "");
+}
+
 /// With a Redis shard and both S3 gateways down, the headline must not be a green "Open for writes".
 #[test]
 fn the_page_operates_every_engine_and_shows_the_worst_state_first() {
@@ -95,6 +102,11 @@ fn the_page_operates_every_engine_and_shows_the_worst_state_first() {
     let token = fs::read_to_string(inventory["token_file"].as_str().unwrap()).unwrap();
     browser.fill("#token", token.trim());
     browser.click("Log in");
+    browser.until("Budget left");
+    assert_eq!(browser.texts("#hosts tbody tr").len(), 4);
+    let is_on_first_screen = "return document.getElementById('hosts').getBoundingClientRect().bottom <= innerHeight";
+    assert_eq!(browser.run(is_on_first_screen, ""), true);
+    show_servers(&browser);
     assert!(!browser.until("Healthy").contains("Resume…"));
     let members = browser.texts(".member").len();
     for role in ["primary", "replica", "master", "volume", "filer", "gateway"] {

@@ -27,7 +27,7 @@ fn an_unresponsive_component_is_not_shown_with_stale_state() {
         let (code, out, err) = cli(&lab, verb);
         assert_eq!(code, 0, "{verb:?}: {out}{err}");
         if verb == ["pause"] {
-            let (code, out, _) = cli(&lab, &["status"]);
+            let (code, out, _) = cli(&lab, &["status", "--verbose"]);
             assert_eq!(code, 5, "no failover is possible during a pause: {out}");
         }
     }
@@ -45,7 +45,7 @@ fn every_component_shows_its_build(lab: &Lab) {
         components.filter(|it| it["build"] == build).count() == 7
     });
     let (_, version, _) = run(&["--version"]);
-    let (_, out, _) = cli(lab, &["status"]);
+    let (_, out, _) = cli(lab, &["status", "--verbose"]);
     let version = version.trim().trim_start_matches("quorate ");
     assert_eq!(out.matches(version).count(), 7, "{out}");
 }
@@ -163,7 +163,7 @@ fn a_supervisor_without_a_quorum(lab: &Lab) {
         cluster["quorum"] == false && is_unreachable("s2") && is_unreachable("s3")
     });
     assert_eq!(alone["forecast"]["successor"], Value::Null);
-    let (code, out, _) = cli(lab, &["status"]);
+    let (code, out, _) = cli(lab, &["status", "--verbose"]);
     assert_eq!(code, 6, "{out}");
     let out = out.replace("\n  ", " ");
     let (headline, rest) = out.split_once('\n').unwrap();

@@ -192,6 +192,7 @@ mod tests {
             "seaweedfs-filer/quorate",
             "supervisor/supervisor",
             "triton-default/quorate",
+            "triton-default/syncer",
         ];
         assert_eq!(Vec::from_iter(found), expected);
     }

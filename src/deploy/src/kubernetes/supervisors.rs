@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::builders::{
     self, App, NONROOT, SETTINGS, annotate, cluster_role, config_map_volume, container, digest, env, field_env,
-    host_env, mount, place, ports, read_only, resources, role, rule, service_account, value, words,
+    host_env, mount, place, ports, read_only, resources, role, rule, secret_volume, service_account, value, words,
 };
 use super::files::Files;
 use super::tier::{self, PRIORITY_CLASS};
@@ -22,6 +22,8 @@ use crate::site::{Site, roles};
 const APP: App<'static> = App::tier(SET);
 /// Name of their service account.
 const ACCOUNT: &str = "quorate-supervisor";
+/// The Secret that the operator may create for the files of `notify`, and where it is mounted.
+const NOTIFY_SECRET: (&str, &str) = ("quorate-notify", "/etc/quorate-notify");
 const PORTS: [(&str, u16); 3] = [("raft", RAFT), ("link", LINK), ("api", API)];
 
 /// Adds their configurations to `files`, and returns their objects.
@@ -80,27 +82,32 @@ fn pod(values: &Values) -> PodSpec {
     environment.extend(seaweedfs::client_env(values));
     environment.extend(monitoring::tracing_env(values, "supervisor"));
     let config = format!("{CONFIG}/$(POD_NAME).yaml");
+    let mut mounts = vec![
+        mount("data", DATA),
+        read_only("config", CONFIG),
+        read_only("secrets", SECRETS),
+    ];
+    let secrets = tier::secrets_volume(values, FILES, names());
+    let mut volumes = vec![config_map_volume("config", FILES), secrets];
+    if values.notify.is_some() {
+        let mut volume = secret_volume("notify", NOTIFY_SECRET.0, None, None);
+        // A supervisor must start without it.
+        volume.secret.iter_mut().for_each(|it| it.optional = Some(true));
+        volumes.push(volume);
+        mounts.push(read_only("notify", NOTIFY_SECRET.1));
+    }
     let supervisor = Container {
         args: Some(words(&["supervise", "--config", &config, "--log-format", "json"])),
         env: Some(environment),
         ports: Some(ports(&PORTS)),
-        volume_mounts: Some(vec![
-            mount("data", DATA),
-            read_only("config", CONFIG),
-            read_only("secrets", SECRETS),
-        ]),
+        volume_mounts: Some(mounts),
         ..container("supervisor", &values.image, resources("100m", "128Mi", "512Mi"))
     };
     let supervisor = tier::with_probes(supervisor, "api", "HTTPS", Some((5, 3)));
-    let secrets = tier::secrets_volume(values, FILES, names());
     PodSpec {
         service_account_name: Some(ACCOUNT.to_owned()),
         automount_service_account_token: None,
         termination_grace_period_seconds: Some(30),
-        ..builders::pod(
-            NONROOT,
-            vec![supervisor],
-            vec![config_map_volume("config", FILES), secrets],
-        )
+        ..builders::pod(NONROOT, vec![supervisor], volumes)
     }
 }

@@ -1,6 +1,6 @@
 //! A site with every default filled in.
 
-use quorate_supervisor::config::{KubernetesConfig, RaftProfile};
+use quorate_supervisor::config::{KubernetesConfig, NotifyConfig, RaftProfile};
 
 use super::clusters::{MariadbCluster, RedisCluster, SeaweedfsCluster};
 use super::members::{Backup, Router, Supervisor};
@@ -26,6 +26,8 @@ pub struct Site {
     pub routers: Vec<Router>,
     /// The backup worker.
     pub backup: Option<Backup>,
+    /// Who the supervisors tell about failures.
+    pub notify: Option<NotifyConfig>,
 }
 
 impl Site {

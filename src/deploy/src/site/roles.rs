@@ -56,6 +56,7 @@ pub fn supervisor(site: &Site, supervisor: &Supervisor) -> anyhow::Result<quorat
         redis: redis.collect::<anyhow::Result<_>>()?,
         seaweedfs: seaweedfs.collect(),
         backup: site.backup.as_ref().map(|it| it.schedule.clone()),
+        notify: site.notify.clone(),
         peers: site.supervisors.iter().map(|it| it.peer.clone()).collect(),
         listen: supervisor.listen,
         data_dir: member.state_dir.clone(),

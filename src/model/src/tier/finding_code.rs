@@ -138,6 +138,7 @@ finding_codes! {
     GatewaysOne = "gateways.one",
     GatewaysVersion = "gateways.version",
     HeldBack = "held_back",
+    HostDown = "host.down",
     InferenceModelFailing = "inference.model_failing",
     InferenceModelMissing = "inference.model_missing",
     InferenceModelUnavailable = "inference.model_unavailable",

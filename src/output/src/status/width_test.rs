@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::print_tier;
+use super::{Detail, print_tier};
 use crate::console::Printable as _;
 use crate::{ColorChoice, Console, Page};
 
@@ -11,7 +11,7 @@ const RECORDED: &str = include_str!("../../../app/tests/releases/a4689aa4/raft-l
 
 fn printed(status: Value) -> String {
     let mut page = Page::new(Console::new(ColorChoice::Never, false));
-    print_tier(&mut page, &serde_json::from_value(status).unwrap());
+    print_tier(&mut page, &serde_json::from_value(status).unwrap(), Detail::Servers);
     let text = page.printable();
     assert!(text.lines().all(|line| line.chars().count() <= 100), "{text}");
     text

@@ -30,6 +30,9 @@ pub struct Config {
     /// A name that is unique in the pool. Defaults to the host name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<String>,
+    /// The machine that it runs on, from `--host`.
+    #[serde(skip)]
+    pub host: Option<String>,
     /// Triton's `--model-repository`. The syncer owns it, and it must be empty at first.
     pub directory: PathBuf,
     /// Triton's gRPC port, as `host:port`.

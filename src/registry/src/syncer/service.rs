@@ -117,6 +117,7 @@ async fn answer_router(context: extract::State<Arc<Context>>, Json(poll): Json<R
     });
     Json(SyncerStatus {
         pod: context.pod.clone(),
+        host: context.config.host.clone(),
         pool: context.config.pool.clone(),
         registry: context.config.registry.first().cloned().unwrap_or_default(),
         ..context.read(State::status)

@@ -269,6 +269,7 @@ impl<H> Pod<H> {
         InferencePod {
             name: self.name.to_string(),
             address: address.to_string(),
+            host: self.syncer.as_ref().and_then(|it| it.host.clone()),
             pool: self.syncer.as_ref().map(|it| it.pool.clone()),
             state: match self.drain() {
                 _ if !self.is_up() => InferencePodState::Down,

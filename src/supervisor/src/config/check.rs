@@ -59,6 +59,9 @@ pub enum ConfigError {
     /// The `backup` section is wrong.
     #[error("{0}")]
     Backup(String),
+    /// The `notify` section is wrong.
+    #[error("{0}")]
+    Notify(String),
     /// A duration is out of range.
     #[error("clusters: policy.{field} is {value}; {rule}")]
     Policy {
@@ -102,6 +105,7 @@ impl Config {
         self.check_mariadb()?;
         self.check_redis()?;
         self.check_seaweedfs()?;
+        (self.notify.iter()).try_for_each(|it| it.check().map_err(ConfigError::Notify))?;
         self.check_backup().map_err(ConfigError::Backup)
     }
 

@@ -1,5 +1,6 @@
 //! Outgoing links to the other supervisors. They carry this supervisor's declarations, its views (which agents it
-//! reaches, and its own health) and its votes (the Redis and SeaweedFS repairs that it confirms).
+//! reaches, and its own health), its votes (the Redis and SeaweedFS repairs that it confirms) and its records of
+//! availability.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -114,7 +115,7 @@ async fn run_link(
         dialler.engines.redis_votes.subscribe(),
         dialler.engines.seaweedfs_votes.subscribe(),
     );
-    let mut declare_at = Instant::now();
+    let (mut declare_at, mut records_cursor) = (Instant::now(), u64::MAX);
     let (mut sent_views, mut sent_repairs, mut sent_fences) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     loop {
         tokio::select! {
@@ -131,6 +132,10 @@ async fn run_link(
         if Instant::now() >= declare_at {
             declare_at = Instant::now() + DECLARE_EVERY;
             declarations.push(ToSupervisor::Declarations(dialler.engines.declarations.clone()));
+            let records = &dialler.engines.records;
+            declarations.push(ToSupervisor::Records(
+                records.next_part(dialler.me.clone(), &mut records_cursor),
+            ));
         }
         let frames = [
             declarations,

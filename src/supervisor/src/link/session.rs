@@ -180,6 +180,7 @@ fn is_from(peer: &PeerName, frame: &ToSupervisor) -> bool {
         ToSupervisor::Inference(report) => (Role::Router, report.router.as_str()),
         ToSupervisor::S3(report) => (Role::Router, report.router.as_str()),
         ToSupervisor::Clients(report) => (Role::Router, report.router.as_str()),
+        ToSupervisor::Records(records) => (Role::Supervisor, records.voter.as_str()),
         ToSupervisor::Redis(vote) => (Role::Supervisor, vote.voter.as_str()),
         ToSupervisor::Seaweedfs(vote) => (Role::Supervisor, vote.voter.as_str()),
         ToSupervisor::RedisAgent(report) => (Role::Redis, report.node.as_str()),

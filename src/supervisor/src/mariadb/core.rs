@@ -387,6 +387,7 @@ impl Core {
             | ToSupervisor::RedisAgent(_)
             | ToSupervisor::SeaweedfsAgent(_)
             | ToSupervisor::Clients(_)
+            | ToSupervisor::Records(_)
             | ToSupervisor::Backup(_) => {}
         }
     }

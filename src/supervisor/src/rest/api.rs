@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use metrics_exporter_prometheus::PrometheusHandle;
+use quorate_api::clock::Clock;
 use quorate_api::rest::ErrorCode;
 use quorate_model::mariadb::State;
 use quorate_model::{ClusterId, Moment};
@@ -27,6 +28,7 @@ use crate::mariadb::controllers::{ClusterControllers, Directory, EncodedRouteTab
 use crate::mariadb::core::Input;
 use crate::mariadb::machine::{Denied, Done, Machine, Request};
 use crate::metric;
+use crate::notify::Channel;
 use crate::runner::Handle;
 use crate::tier::TierRequest;
 
@@ -44,6 +46,7 @@ pub(crate) struct Api {
     pub(super) engines: Arc<Engines>,
     pub(super) tier_id: String,
     pub(super) history: History,
+    pub(super) channels: Vec<Channel>,
     pub(super) peers: Vec<PeerConfig>,
     pub(super) token_store: Arc<TokenStore>,
     pub(super) certificates: Arc<Certificates>,
@@ -73,6 +76,7 @@ impl Api {
             engines: controllers.engines().clone(),
             tier_id: config.tier_id().to_owned(),
             history: History::default(),
+            channels: config.notify.iter().flat_map(Channel::all).collect(),
             peers: config.peers.clone(),
             token_store,
             certificates,
@@ -210,6 +214,12 @@ impl Api {
     /// The cluster's replicated state; the default state if the cluster is not declared yet.
     pub(super) fn state(&self, cluster: &ClusterId) -> Arc<State> {
         self.node.state().mariadb(cluster).cloned().unwrap_or_default()
+    }
+
+    /// The time on which most hosts agree, in milliseconds since 1970.
+    pub(super) fn agreed_time(&self) -> u64 {
+        let clocks = &self.engines.clocks;
+        clocks.agreed_time(&self.components, Clock.now(), Clock.unix()).0
     }
 
     /// The group of supervisors as Raft knows it.

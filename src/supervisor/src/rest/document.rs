@@ -11,7 +11,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::api::Api;
-use super::{act, backup, control, health, jobs, read, redis, seaweedfs, sign, watch};
+use super::{act, availability, backup, control, health, jobs, read, redis, seaweedfs, sign, watch};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -46,6 +46,8 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(read::whoami))
         .routes(routes!(read::status))
         .routes(routes!(read::history))
+        .routes(routes!(availability::availability))
+        .routes(routes!(availability::notify_test))
         .routes(routes!(read::epochs))
         .routes(routes!(read::epoch))
         .routes(routes!(read::explain))

@@ -52,6 +52,7 @@ pub(super) async fn asset(Path(name): Path<String>, uri: Uri) -> Response {
         "main.js" => file(SCRIPT, include_str!("page/main.js")),
         "operations.js" => file(SCRIPT, include_str!("page/operations.js")),
         "overview.js" => file(SCRIPT, include_str!("page/overview.js")),
+        "site.js" => file(SCRIPT, include_str!("page/site.js")),
         "supervisors.js" => file(SCRIPT, include_str!("page/supervisors.js")),
         "topology.js" => file(SCRIPT, include_str!("page/topology.js")),
         _ => {

@@ -7,13 +7,13 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::http::header::ACCEPT;
 use axum::response::{IntoResponse, Response};
-use quorate_api::clock::Clock;
 use quorate_api::rest::{
     CallerView, ClusterQuery, DoctorView, EpochList, EpochView, ErrorBody, EventPage, EventQuery, ExplainView,
-    FindingView, Health, HistoryView, RaftView, RouteView, StatusView,
+    HistoryView, RaftView, RouteView, StatusView,
 };
 
 use super::api::Api;
+use super::assemble::{self, clock_notices, network_warnings};
 use super::auth::Viewer;
 use super::cluster_ref::ClusterRef;
 use super::error::ApiError;
@@ -21,9 +21,6 @@ use super::extract::{Path, Query};
 use super::keys::ClusterAccess as _;
 use super::views::{self, EngineClusters};
 use super::watch;
-
-/// The number of network faults in the summary of `status`. `doctor` lists all.
-const NETWORK_CAUSES_MAX: usize = 3;
 
 type Answer<T> = Result<Json<T>, ApiError>;
 
@@ -44,31 +41,11 @@ pub(super) async fn whoami(caller: Viewer) -> Json<CallerView> {
 #[utoipa::path(get, path = "/v1/status", tag = "read", security(("bearer" = [])), responses(
     (status = 200, body = StatusView), (status = 401, body = ErrorBody)))]
 pub(super) async fn status(caller: Viewer, State(api): State<Arc<Api>>) -> Answer<StatusView> {
-    let engines = EngineClusters::read(&api.engines, &api.components, &api.visible(&caller));
-    let (group, is_restricted) = (api.group(), caller.is_restricted());
-    let status =
-        api.inspect_all(move |controllers, now| views::status(controllers, now, &group, |name| caller.may_see(name)));
-    let (mut status, group) = status.await?;
-    status.inference.take_if(|_| is_restricted);
-    let mut status = views::with_overview(api.certificates.with_alarms(status), engines, &group);
-    if let Some(overview) = status.overview.as_mut().filter(|_| !is_restricted) {
-        for warning in network_warnings(&api).iter().take(NETWORK_CAUSES_MAX) {
-            overview.add_cause(Health::Degraded, &warning.problem);
-        }
-        if let Some(notice) = clock_notices(&api).first() {
-            overview.summary = format!("{}; {}", overview.summary, notice.problem);
-        }
+    let mut status = assemble::status(&api, caller.clusters.clone()).await?;
+    if !caller.is_restricted() {
+        assemble::add_site(&api, &mut status).await?;
     }
-    api.components.annotate(&mut status, &api.tier_id);
     Ok(Json(status))
-}
-
-fn network_warnings(api: &Api) -> Vec<FindingView> {
-    api.engines.network.findings(&api.components, Clock.now())
-}
-
-fn clock_notices(api: &Api) -> Vec<FindingView> {
-    api.engines.clocks.findings(&api.components, Clock.now(), Clock.unix())
 }
 
 /// Lag, request rate and time without writes in the last five minutes, as this supervisor sampled them.

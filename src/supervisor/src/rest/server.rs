@@ -20,7 +20,7 @@ use super::acceptor::LimitedAcceptor;
 use super::api::Api;
 use super::error::ApiError;
 use super::extract::BODY_BYTES_MAX;
-use super::{document, idempotency, page, sampler};
+use super::{document, idempotency, monitor, page, sampler};
 use crate::error::Error;
 use crate::group::SILENT_AFTER;
 use crate::metric;
@@ -115,6 +115,7 @@ pub(crate) async fn serve(listener: TcpListener, tls: &Tls, api: Api) -> Result<
     tokio::select! {
         served = serving => served.map_err(Error::Serve),
         () = sampler::run(&api) => Ok(()),
+        () = monitor::run(&api) => Ok(()),
         () = stopping => Ok(()),
     }
 }

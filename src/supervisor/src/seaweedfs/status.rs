@@ -4,11 +4,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_api::rest::{HeldBackView, SeaweedfsStatus, ServerView, SeverityView, TroubleView, VolumeServerView};
+use quorate_api::rest::{
+    HeldBackView, SeaweedfsStatus, ServerRole, ServerView, SeverityView, StorageLossView, TroubleView, VolumeServerView,
+};
 use quorate_model::seaweedfs::{FilerConfig, KnownServers, Step, StorageFinding};
 use quorate_model::{Finding, FindingCode};
 use quorate_model::{Moment, Severity};
-use quorate_planner::seaweedfs::{WaitReason, compliance, policy_gaps};
+use quorate_planner::seaweedfs::{WaitReason, compliance, outlooks, policy_gaps};
 
 use super::frontends::FrontendHealth;
 use super::journal::{EventRecorder, summarize_steps};
@@ -130,7 +132,7 @@ impl StatusCache {
                 saturating_u32(plan.report.volumes),
                 saturating_u32(plan.report.fully_replicated),
             ]),
-            volume_servers: servers(view),
+            volume_servers: servers(view, &members),
             findings: findings
                 .into_iter()
                 .map(finding_view)
@@ -193,7 +195,19 @@ fn queued(cx: &Context<'_>, view: &ClusterView, repairs: &Repairs) -> impl Itera
         .chain(blocker.and_then(|it| waiting_view(&permitted, it, None)))
 }
 
-fn servers(view: &ClusterView) -> Vec<VolumeServerView> {
+fn servers(view: &ClusterView, members: &[ServerView]) -> Vec<VolumeServerView> {
+    let members = members.iter().filter(|it| it.role == ServerRole::Volume);
+    let hosts = BTreeMap::from_iter(members.map(|it| (it.address.as_str(), it.host.as_str())));
+    let outlooks = (!view.is_partial).then(|| outlooks(&view.usable, &view.policies, &hosts));
+    let without_host = |address: &str| {
+        let outlook = outlooks.as_ref()?.get(hosts.get(address)?)?;
+        Some(StorageLossView {
+            unreadable: outlook.unreadable,
+            unreplicated: outlook.unreplicated,
+            unwritable: outlook.unwritable,
+            lacks_servers: outlook.lacks_servers,
+        })
+    };
     let views = view.listed.servers.iter().map(|(address, server)| {
         let usable = view.usable.servers.get(address);
         let only = server
@@ -207,6 +221,7 @@ fn servers(view: &ClusterView) -> Vec<VolumeServerView> {
             volumes: saturating_u32(server.volumes.len()),
             only_copies: saturating_u32(only.count()),
             free: usable.map_or(0, |server| server.free),
+            without_host: without_host(address),
         }
     });
     views.collect()

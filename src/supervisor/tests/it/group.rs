@@ -98,6 +98,7 @@ impl Group {
                 upgrade_patience_s: 600,
                 tier: None,
                 backup: None,
+                notify: None,
                 cluster: None,
                 kubernetes: None,
                 renewal: None,

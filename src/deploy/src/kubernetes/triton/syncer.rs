@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::Container;
 use serde_json::{Value, json};
 
-use crate::kubernetes::builders::{append, field_env, mount};
+use crate::kubernetes::builders::{append, field_env, host_env, mount};
 use crate::kubernetes::{registry, workloads};
 use crate::site::quorate_yaml::Values;
 use crate::site::quorate_yaml::layout::platform::SYNCER_TOKEN;
@@ -17,7 +17,10 @@ const PORT: u16 = 8003;
 
 pub(super) fn container(values: &Values) -> Container {
     let mut container = workloads::model_container(values, "syncer", "sync", PORT);
-    append(&mut container.env, [field_env("QUORATE_POD", "metadata.name")]);
+    append(
+        &mut container.env,
+        [field_env("QUORATE_POD", "metadata.name"), host_env()],
+    );
     append(&mut container.volume_mounts, [mount(VOLUME, DIRECTORY)]);
     container
 }

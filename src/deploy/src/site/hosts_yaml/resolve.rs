@@ -57,6 +57,7 @@ pub(crate) fn site(settings: &Settings, has_backup_ca: bool) -> Site {
         supervisors: settings.supervisors.iter().map(|it| supervisor(settings, it)).collect(),
         raft_profile: settings.raft_profile.unwrap_or(RaftProfile::Tolerant),
         kubernetes: None,
+        notify: settings.notify.clone(),
         mariadb: settings.mariadb.iter().map(|it| mariadb(settings, it)).collect(),
         redis: redis.collect(),
         seaweedfs: seaweedfs.collect(),

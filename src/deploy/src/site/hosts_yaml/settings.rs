@@ -45,6 +45,9 @@ pub struct Settings {
     pub(crate) seaweedfs: Option<Seaweedfs>,
     /// Backups of all clusters.
     pub(crate) backup: Option<Backup>,
+    /// Who is told about failures. Put the files that it names on every supervisor's host, readable by the user `quorate`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) notify: Option<quorate_supervisor::config::NotifyConfig>,
     /// The routers' `inference` section. A server's `host` is an address or a name from `hosts`. Triton itself is not installed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) inference: Option<quorate_router::InferenceSide>,

@@ -49,6 +49,9 @@ pub(crate) fn validate(settings: &Settings) -> Result<(), Problem> {
     {
         return Err(invalid(format!("{field} {problem}"), "see docs/inference-router.md"));
     }
+    if let Some(problem) = settings.notify.as_ref().and_then(|it| it.check().err()) {
+        return Err(invalid(problem, "see docs/availability.md"));
+    }
     if settings.port_offset > PORT_OFFSET_MAX {
         return Err(invalid(
             format!("port_offset is {}", settings.port_offset),

@@ -34,6 +34,9 @@ impl Values {
         self.check_pods()?;
         self.check_addons()?;
         self.check_tuning()?;
+        if let Some(problem) = self.notify.as_ref().and_then(|it| it.check().err()) {
+            return wrong(problem, "see docs/availability.md");
+        }
         self.backup.iter().try_for_each(|backup| backup.check(self))?;
         let label = |text: &str| {
             let letters = text.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'));

@@ -58,6 +58,7 @@ pub(crate) fn site(values: &Values) -> Site {
         supervisors: supervisors::names().map(|name| supervisor(values, name)).collect(),
         // The pods share their node's CPUs with other workloads.
         raft_profile: RaftProfile::Tolerant,
+        notify: values.notify.clone(),
         kubernetes: Some(KubernetesConfig {
             role_labels: true,
             events: true,

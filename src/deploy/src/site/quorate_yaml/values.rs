@@ -46,6 +46,10 @@ pub struct Values {
     /// Triton, the model registry and optional site components; none unless set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub platform: Option<Platform>,
+    /// Who is told about failures; nobody unless set. The keys of the Secret `quorate-notify`, which you create, are
+    /// files in `/etc/quorate-notify`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) notify: Option<quorate_supervisor::config::NotifyConfig>,
     /// The disk of each supervisor.
     pub(crate) supervisor_disk: Disk,
     /// Node selector, tolerations and resources of the supervisors.
@@ -145,6 +149,7 @@ impl Default for Values {
             seaweedfs: OneOrMany::default(),
             backup: None,
             platform: None,
+            notify: None,
             renew_certificates: false,
             secrets: SecretStorage::Folder,
             cert_manager: None,

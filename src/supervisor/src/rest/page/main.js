@@ -8,6 +8,7 @@ import { capitalize, span, time } from "./format.js";
 import { inferenceCard } from "./inference.js";
 import { OPERATIONS } from "./operations.js";
 import { collectFindings, findings, headline, overallState } from "./overview.js";
+import { availabilityCard, hostsCard } from "./site.js";
 import { Refusal, Supervisors } from "./supervisors.js";
 
 const POLL_INTERVAL_MS = 1000;
@@ -27,7 +28,7 @@ function showLogin(error) {
   dialog.close();
   notice("");
   for (const id of ["account", "main", "lost"]) show(id, false);
-  for (const id of ["overview", "findings", "jobs", "clusters", "events", "source"]) render(id);
+  for (const id of ["overview", "site", "findings", "jobs", "month", "clusters", "events", "source"]) render(id);
   document.title = "Quorate";
   render("refused", error);
   show("refused", error);
@@ -57,14 +58,17 @@ async function refresh() {
   const token = supervisors.token;
   try {
     const status = await supervisors.status();
-    const [caller, doctor, history, list, ...epochs] = await Promise.all([
+    const [caller, doctor, history, list, availability, ...epochs] = await Promise.all([
       data?.caller ?? supervisors.read("/v1/whoami"),
       ...["/v1/doctor", "/v1/history", "/v1/jobs"].map(path => supervisors.optional(path)),
+      status.site && supervisors.optional("/v1/availability"),
       ...status.clusters.map(readEpochs),
     ]);
     if (supervisors.token !== token) return;
     sessionStorage.setItem("token", token);
-    const kept = { history: history ?? data?.history, jobs: list?.jobs ?? data?.jobs ?? [] };
+    // Without hosts, the clusters are all there is to see.
+    if (!data && !status.site) byId("servers").open = true;
+    const kept = { availability: availability ?? data?.availability, history: history ?? data?.history, jobs: list?.jobs ?? data?.jobs ?? [] };
     data = { status, caller, doctor, ...kept, epochs: new Map(epochs), at: Date.now() };
     if (!stream) followEvents();
     draw();
@@ -110,7 +114,9 @@ function draw() {
   render("role", caller.role);
   render("source", `Reported by ${status.answered_by}, ${status.from_leader ? "the leader" : "not the leader"}`);
   render("overview", headline(overview, status.inference));
-  render("findings", findings(found));
+  render("site", hostsCard(status.site));
+  render("findings", findings(found, status.site));
+  render("month", availabilityCard(data.availability));
   render("jobs", jobs(data.jobs, caller));
   render("clusters", inferenceCard(status.inference),
     collectClusters(data).map(it => clusterCard(it, caller)), supervisorCard(status, caller));
@@ -155,6 +161,7 @@ function reportSwitchover() {
 
 byId("main").addEventListener("click", ({ target }) => {
   const { operation, cluster, job } = target.dataset;
+  if (target.closest("nav a")) byId("servers").open = true;
   if (operation) dialog.open(OPERATIONS[operation], cluster ? collectClusters(data).find(it => it.name === cluster) : data.status.overview, job);
 });
 byId("search").addEventListener("input", drawEvents);

@@ -49,10 +49,13 @@ function finding(it) {
     it.remedy && el("p", {}, dim("Next step: ", rich(it.remedy)))));
 }
 
-export function findings(all) {
+/** One finding stands for all that a lost host causes, and these are folded. */
+export function findings(found, site) {
+  const all = site?.failure ? [site.failure, ...found] : found;
   if (!all.length) return null;
-  const shown = all.filter(it => it.severity !== "notice").slice(0, UNFOLDED_MAX), folded = all.slice(shown.length);
-  return el("section", { class: all[0].severity === "critical" ? "card alert" : "card" },
+  const shown = all.filter(it => it.severity !== "notice" && !site?.consequences.includes(it.code)).slice(0, UNFOLDED_MAX);
+  const folded = all.filter(it => !shown.includes(it));
+  return el("section", { class: shown.some(it => it.severity === "critical") ? "card alert" : "card" },
     shown.length > 0 && el("div", {}, el("div", { class: "title" }, el("h2", {}, "Findings")), shown.map(finding)),
     folded.length > 0 && details(`${shown.length ? "More findings" : "Notices"} (${folded.length})`, folded.map(finding)));
 }

@@ -29,6 +29,7 @@ pub(in crate::rest) fn status(
         inference: controllers.tier().inference.status(now),
         routers: routers(controllers, now),
         overview: None,
+        site: None,
         answered_by: group.view.answered_by.clone(),
         from_leader: controllers.tier().leads(),
     };
