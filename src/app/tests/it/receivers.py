@@ -1,4 +1,4 @@
-"""A webhook over HTTPS, and a mail server that requires STARTTLS and a login. Both print each message as a line of JSON.
+"""A webhook over HTTPS, and a mail server that requires STARTTLS and a login. They print each message as JSON.
 
     receivers.py CERTIFICATE KEY PASSWORD
 
