@@ -16,7 +16,7 @@ for suite; do
   case $suite in
     tier) images+=(triton) ;;
     engines) "$root/scripts/debian13.sh" make >/dev/null; images+=(redis seaweedfs mariadb_next) ;;
-    platform) "$root/scripts/setup.sh" --kubernetes-site; "$root/scripts/install-triton.sh"; images+=(redis seaweedfs triton coredns) ;;
+    platform | migration) "$root/scripts/setup.sh" --kubernetes-site; "$root/scripts/install-triton.sh"; images+=(redis seaweedfs triton coredns) ;;
     scheduling) "$root/scripts/setup.sh" --kubernetes-site ;;
     restore) images+=(redis seaweedfs) ;;
     gitops) "$here/gitops.sh"; images+=(redis seaweedfs) ;;

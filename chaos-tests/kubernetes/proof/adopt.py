@@ -76,15 +76,14 @@ def switch(follower, *options):
     assert follower.wait(120) == 0
 
 
-def a_tier_installs_beside_the_old_database():
-    prepare("mariadb")
+def start_old_database(zone):
     kubectl("create namespace database")
     labels, metadata = {"app": "db"}, {"name": "db", "namespace": "database"}
     server = {
         "name": "db",
         "image": "mariadb:10.11",
         "command": ["sh", "-ec", SERVER],
-        "env": [{"name": "TZ", "value": "KST-9"}],
+        "env": [{"name": "TZ", "value": zone}],
     }
     template = {"metadata": {"labels": labels}, "spec": {"containers": [server]}}
     spec = {"serviceName": "db", "selector": {"matchLabels": labels}, "template": template}
@@ -97,21 +96,30 @@ def a_tier_installs_beside_the_old_database():
         },
         {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata, "spec": spec},
     )
+    PASSWORD_FILE.write_text(PASSWORD)
+
+
+def start_writers():
+    for side, name in itertools.product(acknowledged, "ab"):
+        threading.Thread(target=write, args=[side, name], daemon=True).start()
+    has_every_write("source")
+
+
+def a_tier_installs_beside_the_old_database():
+    prepare("mariadb")
+    start_old_database("KST-9")
     cluster = {"memory_mib": 768, "settings": {"default_time_zone": "Asia/Seoul"}}
     kubectl(
         "apply -k", manifests.folder(FOLDER.name, clusters={"mariadb": cluster}, secrets="cluster", sidecar="classic")
     )
     rolled_out("statefulset/db", "database")
     quorate.healthy()
-    PASSWORD_FILE.write_text(PASSWORD)
     # The second server does not exist.
     MAXSCALE.write_text("".join(f"[db{n}]\ntype=server\naddress=db-{n}.db.database\n" for n in range(2)))
 
 
 def the_old_primary_is_adopted_under_load():
-    for side, name in itertools.product(acknowledged, "ab"):
-        threading.Thread(target=write, args=[side, name], daemon=True).start()
-    has_every_write("source")
+    start_writers()
     refused = refusal(*ADOPT, "--maxscale", MAXSCALE, "--cutover", "--dry-run")
     assert "ended with 4" in refused and "obstacles: 1" in refused and "db-1" in refused, refused
     # The pod outlives the terminal.

@@ -133,4 +133,7 @@ pub(crate) const ALL: &[Step] = &[
     on_kubernetes("k8s-platform", "the whole platform on four machines", |it| {
         system::kubernetes(it, "platform")
     }),
+    on_kubernetes("k8s-migration", "adoption beside the platform", |it| {
+        system::kubernetes(it, "migration")
+    }),
 ];
