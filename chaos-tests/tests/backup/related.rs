@@ -97,3 +97,40 @@ fn a_blocked_restore_keeps_the_triggers_or_says_when_they_were_missing() {
         assert_eq!(tier.sql("REPLACE INTO shop.users VALUES (2, 0) RETURNING n"), "1");
     }
 }
+
+/// Scenario: rows are written in quick succession, and restored to the moment after some of them. Each restore has those rows, or
+/// says that it may lack some and gives the position that has them.
+#[test]
+fn a_restore_to_a_time_names_the_transactions_that_it_cannot_place() {
+    let tier = Tier::up(&["--mariadb", "2"]);
+    tier.sql("CREATE DATABASE shop; CREATE TABLE shop.rows_written (id INT PRIMARY KEY)");
+    let times = Vec::from_iter((1..=8).map(|id| {
+        tier.sql(&format!("INSERT INTO shop.rows_written VALUES ({id})"));
+        jiff::Timestamp::now().to_string()
+    }));
+    let mut warnings = 0;
+    for id in [2, 4, 6] {
+        let restore = |target: [&str; 2]| {
+            let copy = [
+                "restore",
+                "--table",
+                "shop.rows_written",
+                "--as",
+                "shop.copy",
+                "--overwrite",
+            ];
+            let output = tier.ok(&[&copy[..], &target].concat());
+            let rows: usize = tier.sql("SELECT COUNT(*) FROM shop.copy").parse().unwrap();
+            (Vec::from_iter(output.split_whitespace()).join(" "), rows)
+        };
+        let (output, rows) = restore(["--to-time", &times[id - 1]]);
+        assert!(rows <= id, "{rows} rows at row {id}: {output}");
+        if rows < id {
+            let (_, rest) = output.split_once("restore with --to-gtid ").expect(&output);
+            let gtid = rest.split(|it: char| !it.is_ascii_digit() && it != '-').next().unwrap();
+            assert!(restore(["--to-gtid", gtid]).1 >= id, "{output}");
+            warnings += 1;
+        }
+    }
+    assert!(warnings > 0, "a heartbeat followed each of three rows at once");
+}

@@ -11,6 +11,7 @@ use super::point::Point;
 use super::segment::{Scanner, blocking, download, locate, locate_all};
 use super::store::Index;
 use super::timeline::{Mark, Resolution, Search};
+use super::unplaced::Unplaced;
 use crate::repository::{Lineage, Segment, SegmentRange};
 use crate::{Error, Progress, Result, rfc3339};
 
@@ -24,30 +25,38 @@ pub(super) struct Segments<'a> {
 }
 
 impl Segments<'_> {
-    /// The last transaction that is known to precede `time`. Fails if a clock step has left several candidates.
-    pub(super) async fn at_time(&self, segments: &[SegmentRange], time: UnixMillis) -> Result<Option<Point>> {
+    /// The last transaction that is known to precede `time`, and a later one up to which others may. Fails if a
+    /// clock step has left several candidates.
+    pub(super) async fn at_time(
+        &self,
+        segments: &[SegmentRange],
+        time: UnixMillis,
+    ) -> Result<Option<(Point, Option<Gtid>)>> {
         let (mut search, parts) = Search::new(time, segments);
+        let mut unplaced = Unplaced::new(time);
         for part in parts {
             let mut scanner = self.open(part.range).await?;
-            search = blocking(move || {
+            (search, unplaced) = blocking(move || {
                 let mut scan = search.scan(part);
                 while let Some(entry) = scanner.read()? {
                     let second_end = UnixMillis((u64::from(entry.transaction.seconds) + 1) * 1000);
-                    scan.push(Mark {
+                    let mark = Mark {
                         gtid: scanner.last,
                         previous: entry.previous,
                         heartbeat: entry.heartbeat,
                         before: scanner.offsets.correct(scanner.last.seq, second_end),
-                    });
+                    };
+                    scan.push(mark);
+                    unplaced.push(mark);
                 }
                 scan.finish();
-                Ok(search)
+                Ok((search, unplaced))
             })
             .await?;
         }
         match search.finish() {
             Resolution::Outside => Ok(None),
-            Resolution::At(gtid) => Ok(Some(Point { time, gtid })),
+            Resolution::At(gtid) => Ok(Some((Point { time, gtid }, unplaced.after(gtid)))),
             Resolution::Ambiguous(candidates) => Err(Error::invalid(format!(
                 "MariaDB cluster `{}`: the primary's clock was set forwards or back, so {} does not identify one position. \
                  Pass one of these to --to-gtid, or another from `quorate backup find`: {}",

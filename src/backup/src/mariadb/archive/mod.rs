@@ -24,6 +24,7 @@ mod segment;
 mod server_test;
 mod store;
 mod timeline;
+mod unplaced;
 
 pub use archiver::{ArchiveState, Archiver};
 pub use base::BASE_FILE;

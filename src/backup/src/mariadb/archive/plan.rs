@@ -53,6 +53,8 @@ pub struct Plan {
     pub start: GtidSet,
     /// The resolved target.
     pub target: Point,
+    /// The last of the following transactions that may also precede a target time.
+    pub unplaced: Option<Gtid>,
     /// The segments to replay. They can overlap, and extend beyond both ends.
     pub segments: Vec<Segment>,
 }
@@ -143,6 +145,7 @@ async fn select(
         Target::Time(time) => Box::pin(source.at_time(&chain.segments, time)).await?,
         Target::Latest | Target::Gtid(_) => None,
     };
+    let (timed, unplaced) = timed.unzip();
     let span = *chain
         .spans
         .iter()
@@ -178,6 +181,7 @@ async fn select(
         skipped,
         start: start.into(),
         target: point,
+        unplaced: unplaced.flatten().filter(|last| last.seq > point.gtid.seq),
         segments: needed.ok_or_else(outside)?,
     })
 }

@@ -241,8 +241,13 @@ async fn note_existing(live: &mut Session, request: &Request, export: &Export, o
             outcome.note(format!("{} is not in the backup and is kept", identifier(&name)));
         } else if request.dry_run && export.has_table(&name) {
             outcome.note(format!(
-                "{} exists and would be replaced, which needs --overwrite",
-                identifier(&name)
+                "{} exists and would be replaced{}",
+                identifier(&name),
+                if request.overwrite {
+                    ""
+                } else {
+                    ", which needs --overwrite"
+                }
             ));
         }
     }

@@ -112,6 +112,13 @@ impl Outcome {
             changes: Vec::new(),
         };
         outcome.note_skipped(plan);
+        if let Some(last) = plan.unplaced {
+            outcome.warn(format!(
+                "{} transaction(s) are left out that were committed so close to that time, usually within 250 ms, that \
+                 they may precede it; to include them, restore with --to-gtid {last}",
+                last.seq - plan.target.gtid.seq
+            ));
+        }
         outcome
     }
 
