@@ -45,7 +45,7 @@ const UNESCAPED: &str = r"(?x) ^(?:
     | (?: error | \ \ because ): .* (?: \s' | \(45\d{3}\) ) )";
 /// The fields that hold a secret, data, or anything that the user chooses.
 const FIELD: &str = r"(?xi-u) (?: pass(?:word|wd|phrase)? | pwd | secret | token | key | auth(?:orization)? | credentials? )$
-    | ^(?: statement | path | value | result | task | env | args | annotations | output | user\s[[:ascii:]]* | rename-command | init[-_]connect )$";
+    | ^(?: statement | path | value | result | task | env | args | annotations | output | webhook | user\s[[:ascii:]]* | rename-command | init[-_]connect )$";
 
 pub(super) struct Redactor {
     /// The longest first, in case one contains another.

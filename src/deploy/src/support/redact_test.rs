@@ -197,3 +197,9 @@ fn the_output_of_a_redis_or_seaweedfs_agent_is_a_servers_log() {
         );
     }
 }
+
+#[test]
+fn the_url_of_a_webhook_is_a_secret() {
+    let config = "notify: {webhook: {url: 'https://chat.example/hooks/4711'}, smtp: {server: 'mail:25'}}";
+    assert_redacted(Format::Yaml, &[(config.to_owned(), "mail:25")]);
+}
