@@ -163,6 +163,22 @@ mod tests {
     use crate::site::quorate_yaml::resolve;
 
     #[test]
+    fn the_supervisors_get_notify_and_start_without_its_secret() {
+        let settings = "{secrets: cluster, notify: {webhook: {url_file: /etc/quorate-notify/url}}}";
+        let values: Values = serde_saphyr::from_str(settings).unwrap();
+        let files = files(&resolve::site(&values), &values, Files::default()).unwrap().0;
+        let config: Value = serde_saphyr::from_str(&files["config/supervisor-2.yaml"]).unwrap();
+        assert_eq!(config["notify"]["webhook"]["url_file"], "/etc/quorate-notify/url");
+        let objects = serde_saphyr::from_multiple::<Value>(&files["supervisors.yaml"]).unwrap();
+        let set = objects.iter().find(|it| kind(it) == "StatefulSet").unwrap();
+        let pod = &set["spec"]["template"]["spec"];
+        let volume = json!({"name": "notify", "secret": {"secretName": "quorate-notify", "optional": true}});
+        let mount = json!({"name": "notify", "mountPath": "/etc/quorate-notify", "readOnly": true});
+        assert!(items(&pod["volumes"]).contains(&volume), "{pod}");
+        assert!(items(&pod["containers"][0]["volumeMounts"]).contains(&mount), "{pod}");
+    }
+
+    #[test]
     fn every_role_gets_the_name_of_its_node_but_no_job_does() {
         let settings = "{secrets: cluster, redis: {}, seaweedfs: {}, backup: {claim: nfs}, platform: {route: true}}";
         let values: Values = serde_saphyr::from_str(settings).unwrap();
