@@ -96,3 +96,18 @@ move_supervisor() { # move_supervisor HOST: retires its supervisor, and starts o
 
 restart_supervisor() { signal "$1" TERM '^[^ ]*quorate supervise '; }
 restart_agents() { signal "$1" TERM '^[^ ]*quorate (agent|route|redis serve|storage serve) '; }
+
+# Maintenance
+
+# The agents of these roles stand still with their servers, so nothing restarts them.
+declare -rA SERVICES=([supervisor]='quorate supervise ' [mariadb]='(quorate agent|mariadbd) ' [volume]='(quorate storage serve|weed) (.* )?volume ')
+freeze_service() { signal "$1" STOP "^[^ ]*${SERVICES[$2]}"; } # freeze_service HOST SERVICE
+
+shut_down() { # shut_down HOST: stops its units in order, as systemd does, and switches it off
+  on "$1" pkill -KILL --full 'systemctl '
+  signal "$1" TERM '^[^ ]*quorate (agent|supervise|redis serve|storage serve) '
+  while on "$1" pgrep --full '^[^ ]*quorate (agent|supervise|redis serve|storage serve) '; do sleep 0.5; done
+  signal "$1" TERM '^[^ ]*quorate route ' || true
+  sleep 1
+  power_off "$1"
+}

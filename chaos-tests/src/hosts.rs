@@ -7,12 +7,14 @@
 //!   watch   polls `quorate status`
 //!   judge   ledgers and polls ──► findings                                           pure
 //!   strike  injects and repairs a fault
+//!   drill   the operator's forecast, maintenance and availability report, against what happens
 //!   round   one site from its installation to the check of its ledgers
 //! ```
 //! A round checks that no acknowledged write is lost, that the status reports what the clients suffer, and that a site
 //! which is called healthy survives the loss of a host. Each round has a new site, so it depends only on its seed.
 
 mod draw;
+mod drill;
 mod judge;
 mod load;
 mod round;

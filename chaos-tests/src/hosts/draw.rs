@@ -39,6 +39,12 @@ pub enum Fault {
     Crash,
     /// All processes of the host stand still.
     Freeze,
+    /// Some of the host's services are stopped, and a second host is lost for a while, as its forecast says.
+    SecondLoss,
+    /// All data hosts lose power.
+    PowerCut,
+    /// Each data host in turn enters maintenance and reboots. No request may fail.
+    Patching,
     /// No fault, but ten minutes of CPU overload, in which the supervisors must not act. Drawn only if selected.
     Overload,
 }

@@ -13,6 +13,8 @@ const SLOW_WRITE: Duration = Duration::from_secs(1);
 const SAME_OUTAGE: Duration = Duration::from_millis(500);
 /// The status may name the host this long after the outage has ended.
 const NAMED_WITHIN: Duration = Duration::from_secs(2);
+/// The report on availability may be wrong by this, or by a fifth.
+const REPORT_ERROR_MAX: Duration = Duration::from_secs(2);
 /// Redis promotes no replica that lags by more, so its asynchronous tail is no longer.
 const REDIS_TAIL: Duration = Duration::from_secs(3);
 
@@ -81,6 +83,38 @@ pub(super) fn misreport(outage: &Range<Moment>, polls: &[Poll], names: &[String]
     (!is_named).then_some(Misreport::WrongHost)
 }
 
+/// Compares the outages that clients have `seen` with those `listed` in the report. Those that overlap or nearly touch are
+/// one incident. Returns the start of each incident whose two lengths differ by over 2 s and 20 %, with these lengths.
+pub(super) fn report_errors(seen: &[Range<Moment>], listed: &[Range<Moment>]) -> Vec<(Moment, Duration, Duration)> {
+    let incidents = union(seen.iter().chain(listed).collect(), REPORT_ERROR_MAX);
+    let lengths = incidents.into_iter().map(|incident| {
+        let length = |all: &[Range<Moment>]| -> Duration {
+            let within = all.iter().filter(|it| incident.contains(&it.start));
+            union(within.collect(), Duration::ZERO)
+                .iter()
+                .map(|it| it.end.since(it.start))
+                .sum()
+        };
+        (incident.start, length(seen), length(listed))
+    });
+    let is_wrong =
+        |(_, seen, listed): &(Moment, Duration, Duration)| seen.abs_diff(*listed) > REPORT_ERROR_MAX.max(*seen / 5);
+    lengths.filter(is_wrong).collect()
+}
+
+/// Joins the ranges that are at most `gap` apart.
+fn union(mut ranges: Vec<&Range<Moment>>, gap: Duration) -> Vec<Range<Moment>> {
+    let mut joined: Vec<Range<Moment>> = Vec::new();
+    ranges.sort_by_key(|it| it.start);
+    for range in ranges {
+        match joined.last_mut() {
+            Some(last) if range.start.since(last.end) <= gap => last.end = last.end.max(range.end),
+            _ => joined.push(range.clone()),
+        }
+    }
+    joined
+}
+
 /// Whether the `missing` attempts, by index, are what asynchronous replication can lose: at most `failovers` runs of
 /// consecutive acknowledged writes, each no longer than the tail.
 pub(super) fn is_redis_tail(attempts: &[Attempt], missing: &[usize], failovers: usize) -> bool {
@@ -139,6 +173,17 @@ mod tests {
         let elsewhere = [poll(500, "db2"), poll(7000, "db1 is down"), poll(12_000, "db2")];
         assert_eq!(check(&elsewhere), Some(Misreport::WrongHost));
         assert_eq!(misreport(&(at(1000)..at(5000)), &[poll(4000, "")], &names), None);
+    }
+
+    #[test]
+    fn the_report_may_neither_miss_an_outage_nor_invent_one() {
+        let seen = [at(0)..at(20_000), at(1000)..at(9000), at(40_000)..at(43_000)];
+        assert_eq!(report_errors(&seen, &[at(500)..at(17_000), at(41_000)..at(42_500)]), []);
+        let errors = report_errors(&seen, &[at(0)..at(15_000), at(60_000)..at(62_500)]);
+        assert_eq!(
+            Vec::from_iter(errors.iter().map(|it| it.0)),
+            [at(0), at(40_000), at(60_000)]
+        );
     }
 
     #[test]

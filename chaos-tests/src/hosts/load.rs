@@ -129,7 +129,7 @@ impl Writer {
         }
     }
 
-    fn is_served_since(&self, since: Moment) -> bool {
+    pub(super) fn is_served_since(&self, since: Moment) -> bool {
         let is_good = |it: &&Attempt| it.begun > since && it.error.is_none();
         self.attempts().iter().rev().take(STREAK).filter(is_good).count() == STREAK
     }

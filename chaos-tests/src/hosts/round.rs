@@ -13,6 +13,7 @@ use quorate_model::Moment;
 use serde::Serialize;
 
 use super::draw::{Draw, Fault};
+use super::drill;
 use super::judge::{Misreport, is_redis_tail, misreport, outages};
 use super::load::{Load, Writer};
 use super::site::Site;
@@ -49,6 +50,8 @@ pub struct Round {
     pub acknowledged: usize,
     /// How many of them Redis lost with its asynchronous tail.
     pub redis_tail: usize,
+    /// Where `quorate availability` differs from what the clients saw.
+    pub report_errors: Vec<String>,
     /// Why the round failed; empty if it passed.
     pub failures: Vec<String>,
 }
@@ -80,6 +83,7 @@ pub fn run(binary: &Path, seed: u64, options: &Options) -> Result<Round> {
         after_cut: BTreeMap::new(),
         acknowledged: 0,
         redis_tail: 0,
+        report_errors: Vec::new(),
         failures: Vec::new(),
     };
     if let Err(error) = round.play(&mut site, options.heal, &evidence) {
@@ -143,10 +147,18 @@ impl Round {
             strike::repair(site, &self.draw)?;
             watch.await_healthy(heal).context("after the fault")?;
         }
+        let (continuing, view) = drill::forecast(site, self.draw.cut)?;
+        if continuing.len() < drill::SERVICES.len() {
+            let forecast = view.forecast;
+            self.failures
+                .push(format!("the status was healthy, but the forecast was {forecast:?}"));
+        }
         course.cut_at = Some(Clock.now());
         course.steps.push((Clock.now(), "cut"));
         site.run(&format!("unplug {}", self.draw.cut))?;
-        load.await_writes(heal).context("after the cut")
+        load.await_writes(heal).context("after the cut")?;
+        self.report_errors = drill::check_report(site, load, course.steps[0].0)?;
+        site.save_reports(&course.evidence.join("after-the-cut"))
     }
 
     fn judge(&mut self, writer: &Writer, watch: &Watch, course: &Course) {
@@ -256,7 +268,7 @@ impl fmt::Display for Round {
                 "\n      {engine} took {outage:.1?} to recover, over {RECOVERY_TARGET:?}"
             )?;
         }
-        for failure in &self.failures {
+        for failure in self.report_errors.iter().chain(&self.failures) {
             write!(f, "\n      {failure}")?;
         }
         if !self.failures.is_empty() {

@@ -129,8 +129,8 @@ impl Site {
     /// Saves the output of the operator's commands.
     pub(super) fn save_reports(&self, into: &Path) -> Result<()> {
         fs::create_dir_all(into)?;
-        for report in ["status", "doctor", "events"] {
-            let output = self.operator.command().arg(report).output()?;
+        for report in ["status", "status --verbose", "doctor", "events", "availability"] {
+            let output = self.operator.command().args(report.split(' ')).output()?;
             fs::write(into.join(report), [output.stdout, output.stderr].concat())?;
         }
         Ok(())

@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use quorate_api::rest::{EngineView, EventPage, EventView, MemberRole, StatusView};
 
 use super::draw::{DATA_HOSTS, Draw, Fault};
+use super::drill;
 use super::load::Load;
 use super::site::{FAULTY_DISK, Site};
 use crate::wrong_clock;
@@ -98,6 +99,9 @@ pub(super) fn inject(site: &mut Site, draw: &Draw, load: &Load, heal: Duration) 
             lasts = CRASH_SHOWS;
         }
         Fault::Freeze => site.run(&format!("freeze {host}"))?,
+        Fault::SecondLoss => return drill::second_loss(site, draw, load),
+        Fault::PowerCut => return drill::power_cut(site, load, heal),
+        Fault::Patching => return drill::patch_all(site, load),
         Fault::Overload => return overload(site).map(|()| Vec::new()),
     }
     sleep(lasts);
@@ -122,6 +126,9 @@ pub(super) fn repair(site: &mut Site, draw: &Draw) -> Result<()> {
         | Fault::OldSnapshot
         | Fault::NewSupervisor
         | Fault::Crash
+        | Fault::SecondLoss
+        | Fault::PowerCut
+        | Fault::Patching
         | Fault::Overload => Ok(()),
     }
 }
