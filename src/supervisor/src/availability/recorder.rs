@@ -44,7 +44,10 @@ pub(crate) struct Sample {
 
 /// The state of each service between two samples.
 #[derive(Debug, Default)]
-pub(crate) struct Recorder(BTreeMap<Service, Track>);
+pub(crate) struct Recorder {
+    tracks: BTreeMap<Service, Track>,
+    host_cause: Option<String>,
+}
 
 #[derive(Debug, Default)]
 struct Track {
@@ -72,12 +75,36 @@ impl Recorder {
             if is_ignored {
                 continue;
             }
-            let track = self.0.entry(service).or_default();
+            let track = self.tracks.entry(service).or_default();
             if track.judged_until.is_none() {
                 record_absence(timeline, service, reading, sample);
             }
             track.record_reading(timeline, service, reading, sample);
             track.record_complaint(timeline, service, sample);
+        }
+        if sample.has_quorum && sample.host_cause != self.host_cause {
+            self.host_cause.clone_from(&sample.host_cause);
+            if self.host_cause.is_some() {
+                blame_hosts(timeline, sample);
+            }
+        }
+    }
+}
+
+/// A failover can be over before its host is known to be down. This gives the latest outages that cause.
+fn blame_hosts(timeline: &mut Timeline, sample: &Sample) {
+    let since = sample.now.saturating_sub(DOWN_BRIDGE_MS);
+    for &service in sample.readings.keys() {
+        let recent = timeline
+            .spans(service, since..sample.now)
+            .filter(|span| span.to > since);
+        for span in Vec::from_iter(recent.cloned()) {
+            let verdict = match span.verdict {
+                Verdict::Suspected(_) => Verdict::Suspected(cause(sample, "")),
+                Verdict::Down(_) => Verdict::Down(cause(sample, "")),
+                Verdict::Off | Verdict::Up => continue,
+            };
+            timeline.add(service, span.from..span.to, &verdict);
         }
     }
 }

@@ -86,6 +86,21 @@ fn an_outage_starts_at_the_last_good_reading_and_names_the_host() {
 }
 
 #[test]
+fn a_host_is_blamed_for_a_failover_that_ended_just_before_it_was_found_down() {
+    let mut timeline = Timeline::default();
+    run(&mut timeline, 0..100, |second, sample| {
+        sample.host_cause = (second >= 57).then(|| "db1 is down".to_owned());
+        if matches!(second, 10..13 | 50..53) {
+            silent()
+        } else {
+            WORKS
+        }
+    });
+    let causes = reported(&timeline, 100).outages.into_iter().map(|it| it.cause);
+    assert_eq!(Vec::from_iter(causes), ["silent", "db1 is down"]);
+}
+
+#[test]
 fn a_supervisor_that_is_cut_off_adds_no_outage_and_hides_none() {
     let (mut isolated, mut leader) = (Timeline::default(), Timeline::default());
     run(&mut isolated, 0..100, |second, sample| {

@@ -9,7 +9,7 @@ use quorate_api::rest::{
 use quorate_model::FindingCode;
 
 /// The findings that the loss of a host causes.
-const CONSEQUENCES: [FindingCode; 30] = [
+const CONSEQUENCES: [FindingCode; 31] = [
     FindingCode::AgentUnheard,
     FindingCode::BucketFewerCopies,
     FindingCode::DoorUnreachable,
@@ -35,6 +35,7 @@ const CONSEQUENCES: [FindingCode; 30] = [
     FindingCode::RouterUnconfirmed,
     FindingCode::ServersGone,
     FindingCode::ServersHang,
+    FindingCode::ServersRoom,
     FindingCode::SupervisorMissing,
     FindingCode::SupervisorNoVote,
     FindingCode::ViewPartial,
