@@ -26,6 +26,7 @@ mod maintenance;
 mod opening;
 #[cfg(test)]
 mod outlook;
+#[cfg(test)]
 mod packet_loss;
 #[cfg(test)]
 mod pause;

@@ -115,7 +115,12 @@ async fn an_undeclared_voter_is_reported_and_removed_by_one_request() {
 fn copy_files(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for file in fs::read_dir(from).unwrap().map(Result::unwrap) {
-        fs::copy(file.path(), to.join(file.file_name())).unwrap();
+        let target = to.join(file.file_name());
+        if file.path().is_dir() {
+            copy_files(&file.path(), &target);
+        } else {
+            fs::copy(file.path(), target).unwrap();
+        }
     }
 }
 
