@@ -103,7 +103,7 @@ fn a_blocked_restore_keeps_the_triggers_or_says_when_they_were_missing() {
 #[test]
 fn a_restore_to_a_time_names_the_transactions_that_it_cannot_place() {
     let tier = Tier::up(&["--mariadb", "2"]);
-    tier.sql("CREATE DATABASE shop; CREATE TABLE shop.rows_written (id INT PRIMARY KEY)");
+    tier.sql("CREATE DATABASE shop; CREATE TABLE shop.rows_written (id INT PRIMARY KEY); DO SLEEP(1)");
     let times = Vec::from_iter((1..=8).map(|id| {
         tier.sql(&format!("INSERT INTO shop.rows_written VALUES ({id})"));
         jiff::Timestamp::now().to_string()
