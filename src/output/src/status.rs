@@ -61,6 +61,9 @@ fn print_tier(page: &mut Page, view: &StatusView, detail: Detail) {
     if overview.clusters.is_empty() {
         page.line("no cluster to show: all were removed, or this token is for other clusters");
     }
+    // Without a quorum the alarms come first, because the tables below look normal while writes continue.
+    let without_quorum = view.clusters.iter().filter(|it| !it.quorum);
+    without_quorum.for_each(|it| print_alarms(page, it));
     view.site.iter().for_each(|it| site::print_hosts(page, it));
     overview.clusters.iter().for_each(|it| print_holds(page, it));
     match view.site.as_ref().filter(|_| detail == Detail::Hosts) {
@@ -140,10 +143,6 @@ fn print_headline(page: &mut Page, cluster: &ClusterStatus) {
 }
 
 fn print_cluster(page: &mut Page, cluster: &ClusterStatus) {
-    // Without a quorum the alarms come first, because the tables below look normal while writes continue.
-    if !cluster.quorum {
-        print_alarms(page, cluster);
-    }
     page.line("");
     print_headline(page, cluster);
     let nodes = cluster.nodes.iter().map(|node| node_row(node, &cluster.ack_set));

@@ -84,7 +84,8 @@ pub(super) fn print_findings(page: &mut Page, view: &StatusView, site: &SiteView
             page.line(format_args!("{problem} ({code}): {remedy}"));
         }
     }
-    view.clusters.iter().for_each(|cluster| print_alarms(page, cluster));
+    let with_quorum = view.clusters.iter().filter(|it| it.quorum);
+    with_quorum.for_each(|cluster| print_alarms(page, cluster));
     let nodes = || {
         view.clusters
             .iter()

@@ -156,7 +156,7 @@ impl Loss<'_> {
         if clusters.any(|it| it.engine == engine && it.name == cluster && it.paused.is_some()) {
             return Some(stops(false, "automatic actions are paused"));
         }
-        (!self.has_quorum).then(|| predict(self.supervision().outcome, NO_QUORUM))
+        (!self.has_quorum).then(|| stops(self.supervision().outcome == Outcome::SinglePoint, NO_QUORUM))
     }
 
     fn supervision(&self) -> Prediction {
@@ -167,7 +167,7 @@ impl Loss<'_> {
             .iter()
             .filter(|it| it.role.votes() && !it.rewound && is_left(&it.id));
         if !self.status.has_quorum() {
-            stops(false, "the supervisors have no quorum")
+            predict(Outcome::Unknown, "the supervisors have no quorum")
         } else if left.count() * 2 <= voters.len() {
             stops(self.is_single_point(&count, REDUNDANT_MIN), NO_QUORUM)
         } else if self.host.servers.iter().any(|it| it.role == HostedRole::Leader) {

@@ -189,3 +189,10 @@ fn a_dead_host_is_the_headline_even_if_its_name_is_not_known() {
         "Redis requests fail or wait, because db3 is down; db1 has a problem with S3"
     );
 }
+
+#[test]
+fn without_a_quorum_only_the_hosts_that_need_a_failover_cannot_be_lost() {
+    let status = described(with(healthy(), "/clusters/0/quorum", json!(false)));
+    assert_eq!(stopped(&status, "db1"), [Service::Sql, Service::S3]);
+    assert_eq!(stopped(&status, "app1"), []);
+}
