@@ -40,6 +40,7 @@ mod process_info;
 pub mod records;
 pub mod redis;
 pub mod rest;
+pub mod restart;
 pub mod s3;
 pub mod tls;
 pub mod uplink;

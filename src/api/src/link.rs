@@ -1,6 +1,6 @@
 //! Frames between the roles: a big-endian `u32` length and that many bytes of JSON.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::cluster::Engine;
 use quorate_model::mariadb::{AgentReport, LeaseGrant, Order, RouteTable, RouterReport, VoterView};
@@ -152,6 +152,8 @@ pub enum ToSupervisor {
     Clients(crate::clients::Report),
     /// From another supervisor: its records of availability and notifications.
     Records(crate::records::Records),
+    /// From any peer: whether it needs a restart.
+    Restart(crate::restart::Report),
 }
 
 /// The Redis and SeaweedFS clusters in one supervisor's configuration.
@@ -193,6 +195,8 @@ pub enum FromSupervisor {
     BackupOrder(Box<backup::Order>),
     /// To the backup worker, once a second: the time on which most hosts agree.
     Time(quorate_model::UnixMillis),
+    /// To a router: the hosts in maintenance mode that have a Triton server. A new connection starts with none.
+    Maintenance(BTreeSet<String>),
 }
 
 impl RefusalCode {

@@ -5,18 +5,21 @@ use std::sync::LazyLock;
 use quorate_model::ClusterId;
 
 use crate::link::{Hello, PROTOCOL, Peer};
+use crate::restart::Restart;
 use crate::{BuildInfo, HostName};
 
 /// See [`Hello::nonce`].
 static NONCE: LazyLock<u64> = LazyLock::new(rand::random);
 
 /// A process's build and host. Neither comes from its configuration file.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct ProcessInfo {
     /// Its version and commit.
     pub build: BuildInfo,
     /// The machine that it runs on, if it was given the name.
     pub host: Option<HostName>,
+    /// Whether it needs a restart.
+    pub restart: Restart,
 }
 
 impl ProcessInfo {
@@ -40,6 +43,7 @@ impl Default for ProcessInfo {
         Self {
             build: BuildInfo::new(None),
             host: None,
+            restart: Restart::default(),
         }
     }
 }

@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use crate::backoff::Backoff;
 use crate::chain;
 use crate::link::{FromSupervisor, Hello, LinkError, Welcome, receive, receive_known, send};
+use crate::restart::Restart;
 use crate::tls::{Role, Tls, server_name};
 
 /// An encoded report. Each is complete, so a newer one replaces one that has not been sent yet.
@@ -34,6 +35,8 @@ pub struct Link<E> {
     pub address: String,
     /// The first frame of each connection.
     pub hello: Hello,
+    /// Whether this process needs a restart.
+    pub restart: Restart,
     /// Our certificate and the trusted roots.
     pub tls: Arc<Tls>,
     /// The newest report.
@@ -133,12 +136,18 @@ impl<E> Link<E> {
                 }
             }
         };
-        let reports = &mut self.reports;
+        let (reports, mut restart) = (&mut self.reports, self.restart.reports());
         reports.mark_changed();
         let sending = async {
             loop {
-                if reports.changed().await.is_err() {
-                    return Ok(ExchangeEnd::Stopped);
+                tokio::select! {
+                    changed = reports.changed() => if changed.is_err() {
+                        return Ok(ExchangeEnd::Stopped);
+                    },
+                    frame = restart.next() => {
+                        send(&mut to, &frame).await?;
+                        continue;
+                    }
                 }
                 let frame = reports.borrow_and_update().clone();
                 if let Some(frame) = frame {

@@ -69,6 +69,7 @@ pub fn run(config: Config, process: ProcessInfo, shutdown: CancellationToken) ->
             let link = Link {
                 address: address.clone(),
                 hello: hello.clone(),
+                restart: process.restart.clone(),
                 tls: tls.clone(),
                 reports: reports.subscribe(),
                 translate: Box::new(move |frame| receive(&own, index, frame)),

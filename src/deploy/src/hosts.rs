@@ -14,5 +14,7 @@ mod render;
 mod roles;
 mod seaweedfs;
 mod secrets;
+pub(crate) mod upgrade;
 
+pub use component::{UNIT_DIR, UNIT_VARIABLE, WATCH_VARIABLE};
 pub use folder::{Generated, generate, write_example};

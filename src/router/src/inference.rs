@@ -146,6 +146,7 @@ async fn report(
         config: Arc::clone(&resources.config),
         tables,
         redis_maps: watch::Sender::default(),
+        in_maintenance: route.in_maintenance.clone(),
         reports,
         inference: route.reports(),
         listing_faults: watch::channel(None).1,

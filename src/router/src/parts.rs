@@ -7,10 +7,11 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::ArcSwap;
 use quorate_api::ProcessInfo;
 use quorate_api::clock::Clock;
+use quorate_api::restart::Restart;
 use quorate_api::s3::ListingFault;
 use quorate_api::tls::Tls;
 use quorate_model::Epoch;
-use quorate_model::mariadb::RouteTable;
+use quorate_model::mariadb::{RouteTable, RouterReport};
 use quorate_model::redis::PublishedMaps;
 use quorate_router_core::balance::Balance;
 use quorate_router_core::config::{LiveConfig, LiveRedisConfig};
@@ -218,11 +219,25 @@ impl Components {
             metrics: self.metrics.clone(),
         };
         self.exclusive_tasks.spawn(writer.run(self.exclusive_stop.clone()));
+        self.start_links(latest_report, start.process);
+        if !config.mariadb {
+            return;
+        }
+        let probing = probe_alternatives(self.router_identity.clone(), self.route.clone(), alternatives);
+        self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(probing));
+        // Probes the agents' proxies for a later epoch, in case this router lost the supervisors during a failover.
+        let watching = watch_proxies(self.router_identity.clone(), self.route.clone());
+        self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(watching));
+    }
+
+    fn start_links(&self, reports: watch::Receiver<Option<RouterReport>>, process: ProcessInfo) {
         let links = Links {
             config: self.config.clone(),
             tables: self.tables.clone(),
             redis_maps: self.redis_maps.clone(),
-            reports: latest_report,
+            in_maintenance: (self.inference.as_ref())
+                .map_or_else(Default::default, |route| route.in_maintenance.clone()),
+            reports,
             inference: self
                 .inference
                 .as_ref()
@@ -232,18 +247,10 @@ impl Components {
             dial_failures: self.router_identity.dial_failures.clone(),
             metrics: self.metrics.clone(),
             identity: self.identity.clone(),
-            process: start.process,
+            process,
             connected: self.fleet.supervisors.clone(),
         };
         self.exclusive_tasks.spawn(links.run(self.exclusive_stop.clone()));
-        if !config.mariadb {
-            return;
-        }
-        let probing = probe_alternatives(self.router_identity.clone(), self.route.clone(), alternatives);
-        self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(probing));
-        // Probes the agents' proxies for a later epoch, in case this router lost the supervisors during a failover.
-        let watching = watch_proxies(self.router_identity.clone(), self.route.clone());
-        self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(watching));
     }
 
     /// The epoch below which neither this process nor its predecessor has a connection left.
@@ -289,11 +296,12 @@ impl Components {
     }
 
     /// Starts applying configuration changes.
-    pub(crate) fn start_reload(&self, changes: watch::Receiver<Config>) {
+    pub(crate) fn start_reload(&self, changes: watch::Receiver<Config>, restart: Restart) {
         self.tasks.spawn(reload::apply_changes(
             self.config.clone(),
             self.redis.clone(),
             changes,
+            restart,
             self.stop.clone(),
         ));
     }

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use quorate_api::clock::Clock;
+use quorate_api::restart::{Cause, Restart};
 use quorate_router_core::config::{LiveConfig, LiveRedisConfig, OneOrMany, RedisSide};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -18,6 +19,7 @@ pub(crate) async fn apply_changes(
     live: LiveConfig,
     redis: Vec<LiveRedisConfig>,
     mut changes: watch::Receiver<Config>,
+    restart: Restart,
     stop: CancellationToken,
 ) {
     loop {
@@ -31,6 +33,7 @@ pub(crate) async fn apply_changes(
             continue;
         }
         let (next, needs_restart) = merged(&live.load(), wanted);
+        restart.set(Cause::Settings, !needs_restart.is_empty());
         if !needs_restart.is_empty() {
             let fields = needs_restart.join(", ");
             tracing::warn!(

@@ -175,7 +175,7 @@ impl Router {
                 predecessor,
                 process,
             } = self;
-            let offer = open_offer(&config, &sockets);
+            let (offer, restart) = (open_offer(&config, &sockets), process.restart.clone());
             let (components, routes, tables) = Components::new(&config, &tls, metrics, workers, inference);
             // The core's *driver* is the task that applies the supervisors' route tables.
             components.start_core(DriverInit {
@@ -195,7 +195,7 @@ impl Router {
             components.start_redis(redis, sockets.redis);
             components.start_s3(sockets.s3);
             components.start_inference(sockets.inference);
-            components.start_reload(changes);
+            components.start_reload(changes, restart);
             if let Some(socket) = sockets.admin {
                 components.start_admin(socket, tls.clone());
             }

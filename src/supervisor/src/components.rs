@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_api::link::{Hello, Peer};
-use quorate_api::rest::{BackupStatus, RedisStatus, RouterStatus, StatusView, SupervisorStatus};
-use quorate_api::{BuildInfo, HostName, ProcessInfo};
+use quorate_api::rest::{BackupStatus, PendingRestart, RedisStatus, RouterStatus, StatusView, SupervisorStatus};
+use quorate_api::{BuildInfo, HostName, ProcessInfo, restart};
 use quorate_model::redis::NodeId;
 
 /// A longer version or commit is not kept: there may be thousands of peers.
@@ -53,6 +53,7 @@ struct Entry {
     host: Option<HostName>,
     /// The node id of a Redis agent's server.
     redis_node: Option<NodeId>,
+    restart: Option<restart::Report>,
 }
 
 /// Marks a peer as departed when its connection ends.
@@ -122,6 +123,7 @@ impl Components {
             }),
             host: hello.host.as_deref().and_then(|host| host.parse().ok()),
             redis_node: None,
+            restart: None,
         };
         let mut peers = self.peers();
         peers.departed(&component).retain(|(other, _)| *other != component);
@@ -139,6 +141,30 @@ impl Components {
         if let Some(entry) = self.peers().linked.get_mut(&Component::RedisAgent { cluster, id }) {
             entry.redis_node = node;
         }
+    }
+
+    /// Records whether the peer on this connection needs a restart.
+    pub(crate) fn set_restart(&self, connection: u64, mut report: restart::Report) {
+        report.unit.take_if(|unit| unit.len() > FIELD_MAX_BYTES);
+        if let Some(entry) = self.peers().linked.values_mut().find(|it| it.connection == connection) {
+            entry.restart = Some(report);
+        }
+    }
+
+    /// This supervisor and its linked peers, as far as they need a restart.
+    pub(crate) fn pending_restarts(&self) -> Vec<PendingRestart> {
+        let (peers, own) = (self.peers(), self.own.restart.report());
+        let linked = peers.linked.iter();
+        let linked = linked.filter_map(|(component, it)| Some((component, &it.host, it.restart.as_ref()?)));
+        let all = linked.chain([(&self.me, &self.own.host, &own)]);
+        let pending = all.filter(|(.., report)| report.pending);
+        let mut pending = Vec::from_iter(pending.map(|(component, host, report)| PendingRestart {
+            host: host.as_ref().map(HostName::to_string),
+            unit: report.unit.clone(),
+            name: component.id().to_owned(),
+        }));
+        pending.sort();
+        pending
     }
 
     /// The machine that a component runs on, or last ran on.

@@ -8,6 +8,7 @@ fn process(commit: &str) -> ProcessInfo {
     ProcessInfo {
         build: BuildInfo::new(Some(commit)),
         host: format!("host-{commit}").parse().ok(),
+        ..ProcessInfo::default()
     }
 }
 

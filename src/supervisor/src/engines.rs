@@ -2,7 +2,7 @@
 //!
 //! Each runs on its own thread, in a `Runner`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
@@ -36,6 +36,8 @@ pub(crate) struct Engines {
     pub(crate) redis_votes: watch::Sender<Votes<Step>>,
     pub(crate) seaweedfs_votes: watch::Sender<Votes<FenceProposal>>,
     pub(crate) redis_maps: watch::Sender<PublishedMaps>,
+    /// The hosts in maintenance mode that have a Triton server.
+    pub(crate) in_maintenance: watch::Sender<BTreeSet<String>>,
     pub(crate) clients: Arc<ClientReports>,
     pub(crate) clocks: Arc<Clocks>,
     pub(crate) network: Network,
@@ -151,6 +153,7 @@ impl Engines {
             | ToSupervisor::Voter(_)
             | ToSupervisor::Tier(_)
             | ToSupervisor::Inference(_)
+            | ToSupervisor::Restart(_)
             | ToSupervisor::S3(_) => {
                 return Some(frame);
             }

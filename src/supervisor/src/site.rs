@@ -10,9 +10,9 @@ mod placement;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_api::rest::{HostView, SiteView, StatusView};
+use quorate_api::rest::{HostState, HostView, Service, SiteView, StatusView};
 use quorate_planner::mariadb::Outlook;
 
 pub(crate) use self::headline::{down_hosts, host_cause};
@@ -36,4 +36,12 @@ pub(crate) fn add(status: &mut StatusView, mut hosts: Vec<HostView>, sql: &SqlOu
     };
     headline::describe(&mut site, status);
     status.site = Some(site);
+}
+
+/// The hosts in maintenance mode that have a Triton server.
+pub(crate) fn tritons_in_maintenance(status: &StatusView) -> BTreeSet<String> {
+    let hosts = status.site.iter().flat_map(|site| &site.hosts);
+    let has_triton = |host: &&HostView| host.servers.iter().any(|it| it.service == Service::Inference);
+    let spared = hosts.filter(|it| it.state == HostState::Maintenance).filter(has_triton);
+    spared.map(|it| it.name.clone()).collect()
 }

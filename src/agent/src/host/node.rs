@@ -215,6 +215,7 @@ impl<R: Report> Node<R> {
             let link = Link {
                 address: address.clone(),
                 hello: self.hello(link),
+                restart: link.process.restart.clone(),
                 tls: supervision.tls.clone(),
                 reports: frames.subscribe(),
                 translate: Box::new(translate),

@@ -313,6 +313,7 @@ impl Agent {
             let link = Link {
                 address: supervisor.address.clone(),
                 hello: hello.clone(),
+                restart: self.process.restart.clone(),
                 tls: self.tls.clone(),
                 reports: frames.clone(),
                 translate: Box::new(move |frame| translate(frame, &dial_context, &peers)),

@@ -22,6 +22,20 @@ pub struct SiteView {
     /// The codes of the findings that `failure` stands for.
     #[schema(value_type = Vec<String>)]
     pub consequences: Vec<FindingCode>,
+    /// The processes that run with an outdated configuration or program.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending_restarts: Vec<PendingRestart>,
+}
+
+/// A process that must be restarted to apply what is installed on its host.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+pub struct PendingRestart {
+    /// Its host, if it is known.
+    pub host: Option<String>,
+    /// Its systemd unit, if it is known.
+    pub unit: Option<String>,
+    /// Its id.
+    pub name: String,
 }
 
 impl SiteView {

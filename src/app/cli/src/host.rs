@@ -1,7 +1,12 @@
-//! The name of the machine that a role runs on. It is no configuration key, because an earlier release would refuse
-//! the key after a rollback.
+//! The machine and the unit that a role runs in. They are no configuration keys, because an earlier release would refuse
+//! the keys after a rollback.
 
+use std::env;
+use std::path::{Path, PathBuf};
+
+use quorate_api::restart::Restart;
 use quorate_api::{BuildInfo, HostName, InvalidHostName, ProcessInfo};
+use quorate_deploy::hosts::{UNIT_DIR, UNIT_VARIABLE, WATCH_VARIABLE};
 use quorate_output::Problem;
 
 const VARIABLE: &str = "QUORATE_HOST";
@@ -18,14 +23,26 @@ pub(super) struct HostOptions {
 }
 
 impl HostOptions {
-    pub(super) fn process(&self, build: BuildInfo) -> ProcessInfo {
-        let host = self.name();
-        ProcessInfo { build, host }
+    /// `files` are those that the role reads only when it starts.
+    pub(super) fn process(&self, build: BuildInfo, files: Vec<PathBuf>) -> ProcessInfo {
+        process(build, self.name(), files)
     }
 
     pub(super) fn name(&self) -> Option<HostName> {
         self.host.clone().and_then(|host| host.0)
     }
+}
+
+/// Describes this process, and starts to watch `files`, its unit, and the files that the unit names.
+pub(super) fn process(build: BuildInfo, host: Option<HostName>, mut files: Vec<PathBuf>) -> ProcessInfo {
+    let unit = env::var(UNIT_VARIABLE).ok().filter(|it| !it.is_empty());
+    files.extend(unit.iter().map(|unit| Path::new(UNIT_DIR).join(unit)));
+    files.extend(env::var_os(WATCH_VARIABLE).iter().flat_map(env::split_paths));
+    let restart = Restart::new(unit);
+    if let Err(error) = restart.watch(files) {
+        tracing::warn!(%error, "a pending restart will not be reported");
+    }
+    ProcessInfo { build, host, restart }
 }
 
 pub(super) fn parse(text: &str) -> Result<HostArgument, InvalidHostName> {
@@ -38,7 +55,7 @@ pub(super) fn or_from_environment(argument: Option<HostArgument>) -> Result<Opti
     if let Some(HostArgument(Some(name))) = argument {
         return Ok(Some(name));
     }
-    let text = std::env::var_os(VARIABLE).unwrap_or_default();
+    let text = env::var_os(VARIABLE).unwrap_or_default();
     parse(&text.to_string_lossy())
         .map(|host| host.0)
         .map_err(|error| Problem::usage(format!("{VARIABLE} is invalid"), "correct or unset it").because(error))

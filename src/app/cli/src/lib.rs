@@ -144,7 +144,7 @@ enum Verb {
     /// Lifecycle hooks for a router's container
     #[command(hide = true, subcommand)]
     Sidecar(sidecar::Hook),
-    /// Roll out changed manifests, one component at a time (Kubernetes)
+    /// Apply a site's changed settings or program, and restart one component at a time
     Upgrade(upgrade::UpgradeOptions),
     /// Delete a dead node's PVCs and pods so that they are rescheduled (Kubernetes)
     ReplaceNode(replace::ReplaceOptions),

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use futures_util::TryFutureExt as _;
-use quorate_api::BuildInfo;
+use quorate_api::{BuildInfo, ProcessInfo};
 use quorate_deploy::config::{self, RoleConfig};
 use quorate_output::{Console, Exit, Problem};
 use rustix::process::{Signal, set_parent_process_death_signal};
@@ -48,28 +48,43 @@ pub(super) struct LinkedRoleOptions {
     pub(super) role: RoleOptions,
 }
 
+impl LinkedRoleOptions {
+    /// For a role that does not reload its configuration, nor the file `include`.
+    fn process(&self, build: BuildInfo, include: Option<PathBuf>) -> ProcessInfo {
+        let files = include.into_iter().chain([self.role.config.clone()]);
+        self.host.process(build, files.collect())
+    }
+}
+
 pub(super) fn supervise(console: Console, options: &LinkedRoleOptions, build: BuildInfo) -> anyhow::Result<Exit> {
     serve(
         console,
         &options.role,
         "supervisor",
         CONTROL_THREADS,
-        |config, shutdown| quorate_supervisor::run_as(config, options.host.process(build), shutdown),
+        |config, shutdown| quorate_supervisor::run_as(config, options.process(build, None), shutdown),
     )
 }
 
 pub(super) fn agent(console: Console, options: &LinkedRoleOptions, build: BuildInfo) -> anyhow::Result<Exit> {
     quorate_agent::act_as_init_if_pid_1().context("running the agent as a child of PID 1")?;
-    serve(console, &options.role, "agent", WORKERS, |config, shutdown| {
-        quorate_agent::run_as(config, options.host.process(build), shutdown)
-    })
+    serve(
+        console,
+        &options.role,
+        "agent",
+        WORKERS,
+        |config: quorate_agent::Config, shutdown| {
+            let process = options.process(build, config.server.include.clone());
+            quorate_agent::run_as(config, process, shutdown)
+        },
+    )
 }
 
 pub(super) fn backup(console: Console, options: &LinkedRoleOptions, build: BuildInfo) -> anyhow::Result<Exit> {
     serve(console, &options.role, "backup worker", WORKERS, |config, shutdown| {
         Box::pin(quorate_backup::worker::run(
             config,
-            options.host.process(build),
+            options.process(build, None),
             shutdown,
         ))
     })

@@ -47,7 +47,7 @@ pub(super) fn route(console: Console, options: &RouteOptions, build: BuildInfo) 
     let LinkedRoleOptions { host, role } = &options.linked;
     let (path, take_over) = (role.config().to_owned(), options.take_over);
     route_with(console, role, move |config, shutdown| {
-        run(path, take_over, config, host.process(build), shutdown)
+        run(path, take_over, config, host.process(build, Vec::new()), shutdown)
     })
 }
 

@@ -61,13 +61,13 @@ pub(super) struct AgentOptions {
 }
 
 impl AgentOptions {
-    /// Starts logging, and returns the remaining settings.
-    pub(super) fn init(mut self, build: BuildInfo) -> anyhow::Result<NodeOptions> {
+    /// Starts logging, and returns the remaining settings. `files` are those that the server reads when it starts.
+    pub(super) fn init(mut self, build: BuildInfo, files: Vec<PathBuf>) -> anyhow::Result<NodeOptions> {
         let host = host::or_from_environment(self.host.take())?;
         telemetry::start(&self.log)?;
         Ok(NodeOptions {
             metrics_listen: self.metrics_listen,
-            link: self.link(ProcessInfo { build, host }),
+            link: self.link(host::process(build, host, files)),
         })
     }
 

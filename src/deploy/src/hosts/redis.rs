@@ -23,7 +23,7 @@ pub(super) fn servers(host: &Host<'_>, cluster: &RedisCluster, redis: &Redis) ->
         host.certify(&mut own, Role::Redis, name)?;
         own.listeners
             .extend([port, port + SECOND_PORT].map(|port| host.settings.any(port)));
-        let login = format!("--password-file={}", own.file("password", password.as_str()));
+        let login = format!("--password-file={}", own.start_file("password", password.as_str()));
         let config =
             config(host, redis, &own, &state_dir(name), host.settings.port(port)) + &redis_login(password.trim());
         let mut arguments = vec![

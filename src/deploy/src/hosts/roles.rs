@@ -66,7 +66,7 @@ pub(super) fn agent(host: &Host<'_>, cluster: &MariadbCluster, node: &MariadbNod
     let own = Component::new("agent", "mysql", &["mariadbd", "mariadb-backup"]);
     let mut own = host.component(own, Role::Agent, &node.member)?;
     for account in ACCOUNTS {
-        own.file(account, host.secrets.read(&format!("mariadb/{account}"))?);
+        own.start_file(account, host.secrets.read(&format!("mariadb/{account}"))?);
     }
     own.listeners.extend([node.listen, node.relay, node.metrics]);
     own.role::<quorate_agent::Config>(

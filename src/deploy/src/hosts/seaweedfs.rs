@@ -19,9 +19,9 @@ pub(super) fn servers(host: &Host<'_>, cluster: &Seaweedfs) -> anyhow::Result<Co
     let mut own = Component::new("seaweedfs", "seaweedfs", &["weed"]);
     host.certify(&mut own, Role::Seaweedfs, "seaweedfs")?;
     let security = security_toml(host, cluster, &own);
-    own.file("security.toml", security);
+    own.start_file("security.toml", security);
     let [master, volume, filer] = flags(host, cluster);
-    let mut add = |kind: &str, ports: &[u16], metrics: u16, before: Option<String>, flags: String| {
+    let add = |own: &mut Component, kind: &str, ports: &[u16], metrics: u16, before: Option<String>, flags: String| {
         let ports = ports.iter().flat_map(|&port| [port, port + SECOND_PORT]);
         own.listeners.extend(ports.map(|port| host.settings.any(port)));
         let mut arguments = vec![format!(
@@ -34,7 +34,7 @@ pub(super) fn servers(host: &Host<'_>, cluster: &Seaweedfs) -> anyhow::Result<Co
                 .fsync_interval_s
                 .map(|seconds| format!("--fsync-interval={seconds}")),
         );
-        arguments.extend(host.agent_flags(&mut own, Role::Seaweedfs, Settings::SEAWEEDFS, metrics));
+        arguments.extend(host.agent_flags(own, Role::Seaweedfs, Settings::SEAWEEDFS, metrics));
         arguments.push(format!(
             "-- weed -logtostderr=true {kind} -ip={} -ip.bind=0.0.0.0",
             host.address()
@@ -43,12 +43,14 @@ pub(super) fn servers(host: &Host<'_>, cluster: &Seaweedfs) -> anyhow::Result<Co
         own.server(&format!("seaweedfs-{kind}"), before, &arguments, STOP_TIMEOUT_S);
     };
     if host.is_in(cluster.masters()) {
-        add("master", &[MASTER], 9108, None, master);
+        add(&mut own, "master", &[MASTER], 9108, None, master);
     }
-    add("volume", &[VOLUME], 9109, None, volume);
+    add(&mut own, "volume", &[VOLUME], 9109, None, volume);
     if host.is_in(cluster.filers()) {
         let first = cluster.filers().first().filter(|first| *first != host.name);
+        add_filer_files(host, &mut own)?;
         add(
+            &mut own,
             "filer",
             &[FILER, GATEWAY],
             9110,
@@ -59,7 +61,6 @@ pub(super) fn servers(host: &Host<'_>, cluster: &Seaweedfs) -> anyhow::Result<Co
             let script = await_filer(host.settings.address(first), host.settings.port(FILER));
             own.file("await-first-filer.sh", script);
         }
-        add_filer_files(host, &mut own)?;
     }
     Ok(own)
 }
@@ -98,11 +99,11 @@ fn flags(host: &Host<'_>, cluster: &Seaweedfs) -> [String; 3] {
 fn add_filer_files(host: &Host<'_>, own: &mut Component) -> anyhow::Result<()> {
     let (password, key) = (host.secrets.read(FILER_PASSWORD)?, host.secrets.read(S3)?);
     let tunnel = host.tunnel()?;
-    own.file(
+    own.start_file(
         "filer.toml",
         store::settings(store::SCHEMA, &tunnel.ip().to_string(), tunnel.port(), password.trim()),
     );
-    own.file(
+    own.start_file(
         "s3.json",
         serde_json::to_vec_pretty(&s3_identities(key.trim(), Vec::new()))?,
     );

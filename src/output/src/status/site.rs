@@ -37,6 +37,12 @@ pub(super) fn print_hosts(page: &mut Page, site: &SiteView) {
     for line in &site.single_points {
         page.line(format_args!("notice: {line}"));
     }
+    for of_host in site.pending_restarts.chunk_by(|a, b| a.host == b.host) {
+        let names = of_host.iter().map(|it| it.unit.as_ref().unwrap_or(&it.name));
+        let names = Vec::from_iter(names.map(|it| it.trim_end_matches(".service"))).join(", ");
+        let host = of_host[0].host.as_ref().map(|host| format!(" on {host}"));
+        page.line(format_args!("restart pending{}: {names}", host.unwrap_or_default()));
+    }
 }
 
 /// The host's roles in one column. Nearly every host has a router, so that is shown only where there is nothing else.

@@ -2,7 +2,7 @@
 //!
 //! All links are treated equally. The router does not know the leader; the table that was issued last applies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +16,7 @@ use quorate_api::dials::DialFailures;
 use quorate_api::inference::Report;
 use quorate_api::link::{self, FromSupervisor, Hello, LinkError, Peer, ToSupervisor, Welcome};
 use quorate_api::rest::InferencePod;
+use quorate_api::restart::{Reports, Restart};
 use quorate_api::s3::{self, ListingFault};
 use quorate_api::tls::{Role, Tls, TlsError, server_name};
 use quorate_dns::Freshness;
@@ -55,6 +56,8 @@ pub struct Links {
     pub tables: mpsc::Sender<RouteTable>,
     /// Receives their maps of Redis nodes.
     pub redis_maps: watch::Sender<PublishedMaps>,
+    /// Receives the hosts in maintenance mode that have a Triton server.
+    pub in_maintenance: watch::Sender<BTreeSet<String>>,
     /// The report to send.
     pub reports: watch::Receiver<Option<RouterReport>>,
     /// The Triton servers to report. Closed if the router serves no inference.
@@ -83,17 +86,24 @@ struct Link {
     tls: TlsConnector,
     tables: mpsc::Sender<RouteTable>,
     redis_maps: watch::Sender<PublishedMaps>,
+    in_maintenance: watch::Sender<BTreeSet<String>>,
+    sources: Sources,
+    restart: Restart,
+    metrics: Arc<Metrics>,
+    identity: Arc<Tls>,
+    connected: watch::Sender<()>,
+    /// Signals that the router's certificate was replaced.
+    renewed: watch::Receiver<()>,
+}
+
+/// What a link reports.
+struct Sources {
     reports: watch::Receiver<Option<RouterReport>>,
     router: RouterId,
     inference: watch::Receiver<Vec<InferencePod>>,
     listing_faults: watch::Receiver<Option<ListingFault>>,
     outcomes: Arc<Outcomes>,
-    metrics: Arc<Metrics>,
     dial_failures: Arc<DialFailures>,
-    identity: Arc<Tls>,
-    connected: watch::Sender<()>,
-    /// Signals that the router's certificate was replaced.
-    renewed: watch::Receiver<()>,
 }
 
 /// Why a link ended or could not be established.
@@ -161,13 +171,17 @@ impl Links {
             tls: self.identity.link_client().into(),
             tables: self.tables.clone(),
             redis_maps: self.redis_maps.clone(),
-            reports: self.reports.clone(),
-            router: config.router.clone(),
-            inference: self.inference.clone(),
-            listing_faults: self.listing_faults.clone(),
-            outcomes: self.outcomes.clone(),
+            in_maintenance: self.in_maintenance.clone(),
+            sources: Sources {
+                reports: self.reports.clone(),
+                router: config.router.clone(),
+                inference: self.inference.clone(),
+                listing_faults: self.listing_faults.clone(),
+                outcomes: self.outcomes.clone(),
+                dial_failures: self.dial_failures.clone(),
+            },
+            restart: self.process.restart.clone(),
             metrics: self.metrics.clone(),
-            dial_failures: self.dial_failures.clone(),
             identity: self.identity.clone(),
             connected: self.connected.clone(),
             renewed: self.identity.changes(),
@@ -220,8 +234,8 @@ impl Link {
             let revoked = self.identity.server_revoked(&stream);
             let (reader, writer) = tokio::io::split(&mut stream);
             tokio::select! {
-                ended = receive(reader, &self.hello.cluster, &self.tables, &self.redis_maps, &self.identity) => break ended,
-                ended = send(writer, &mut self.reports, &self.dial_failures, &self.router, &mut self.inference, &mut self.listing_faults, &self.outcomes) => break ended,
+                ended = receive(reader, &self.hello.cluster, &self.tables, &self.redis_maps, &self.in_maintenance, &self.identity) => break ended,
+                ended = send(writer, &mut self.sources, self.restart.reports()) => break ended,
                 error = revoked => break LinkFailure::Connect(error),
                 Ok(()) = self.renewed.changed() => {}
             }
@@ -262,8 +276,10 @@ async fn receive(
     cluster: &ClusterId,
     tables: &mpsc::Sender<RouteTable>,
     redis_maps: &watch::Sender<PublishedMaps>,
+    in_maintenance: &watch::Sender<BTreeSet<String>>,
     identity: &Tls,
 ) -> LinkFailure {
+    in_maintenance.send_replace(BTreeSet::new());
     loop {
         match link::receive_known(&mut from).await {
             Ok(FromSupervisor::Routes(table)) if table.cluster == *cluster => {
@@ -281,6 +297,7 @@ async fn receive(
                     has_changed
                 });
             }
+            Ok(FromSupervisor::Maintenance(hosts)) => drop(in_maintenance.send_replace(hosts)),
             Ok(FromSupervisor::Certificate(pem)) => identity.install_renewal(&pem),
             Ok(
                 FromSupervisor::Order(_)
@@ -301,13 +318,17 @@ async fn receive(
 /// Sends the latest report whenever it is replaced. The router repeats it, so it also serves as the heartbeat.
 async fn send(
     mut to: WriteHalf<&mut TlsStream<TcpStream>>,
-    reports: &mut watch::Receiver<Option<RouterReport>>,
-    dial_failures: &DialFailures,
-    router: &RouterId,
-    inference: &mut watch::Receiver<Vec<InferencePod>>,
-    listing_faults: &mut watch::Receiver<Option<ListingFault>>,
-    outcomes: &Outcomes,
+    sources: &mut Sources,
+    mut restart: Reports,
 ) -> LinkFailure {
+    let Sources {
+        reports,
+        router,
+        inference,
+        listing_faults,
+        outcomes,
+        dial_failures,
+    } = sources;
     reports.mark_changed();
     let mut outcome_checks = interval(FAULT_INTERVAL);
     outcome_checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -329,6 +350,7 @@ async fn send(
                 let Some(listing_fault) = *listing_faults.borrow_and_update() else { continue };
                 ToSupervisor::S3(s3::Report { router: router.clone(), listing_fault })
             }
+            frame = restart.next() => frame,
             _ = outcome_checks.tick() => {
                 let (clusters, now) = (outcomes.reports(Clock.now()), Instant::now());
                 let has_fault = clusters.iter().any(clients::ClusterReport::has_fault);

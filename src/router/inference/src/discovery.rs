@@ -110,6 +110,10 @@ async fn tick(router: &InferenceRouter) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
+        router
+            .table()
+            .in_maintenance
+            .clone_from(&router.in_maintenance.borrow());
         let unresponsive = router.table().tick(Clock.now());
         for address in unresponsive {
             router.set_health(address, Health::Down);

@@ -1,5 +1,6 @@
 //! The state that the inference router's tasks share.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -29,6 +30,8 @@ use crate::upstream::{Tasks, Upstream};
 /// The part of a router that serves inference.
 #[derive(Debug)]
 pub struct InferenceRouter {
+    /// The hosts in maintenance mode. Their pods get new calls only if no other pod can serve them.
+    pub in_maintenance: watch::Sender<BTreeSet<String>>,
     pub(crate) config: InferenceSide,
     /// Identifies this process to the syncers.
     pub(crate) id: u64,
@@ -64,6 +67,7 @@ impl InferenceRouter {
             problem: format!("cannot have metrics: {error}"),
         })?;
         Ok(Arc::new(Self {
+            in_maintenance: watch::Sender::default(),
             config: config.clone(),
             id: rand::random(),
             budget: MemoryBudget::new(config.buffer_mib),

@@ -4,7 +4,7 @@
 //! and that its syncer is not draining for a rollout: the one with the fewest penalties, then the fewest calls in
 //! flight. While pods are being compared, chance decides instead of the calls in flight. Invariant: a drain is confirmed only when nothing that it covers is in flight.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +41,8 @@ type SequenceKey = (Arc<str>, u128);
 pub(crate) struct Table<H> {
     /// By the address of the HTTP port.
     pub(crate) pods: BTreeMap<SocketAddr, Pod<H>>,
+    /// The hosts in maintenance mode.
+    pub(crate) in_maintenance: BTreeSet<String>,
     sequences: BTreeMap<SequenceKey, OpenSequence>,
     last_attempt_id: u64,
 }
@@ -87,6 +89,7 @@ impl<H> Table<H> {
     pub(crate) const fn new() -> Self {
         Self {
             pods: BTreeMap::new(),
+            in_maintenance: BTreeSet::new(),
             sequences: BTreeMap::new(),
             last_attempt_id: 0,
         }
@@ -120,7 +123,8 @@ impl<H> Table<H> {
         let stays = |address: &SocketAddr, pod: &Pod<H>| {
             affinity.pod == Some(*address) && (affinity.has_loaded || needs_affinity(pod, call))
         };
-        let rank = |address: &SocketAddr, pod: &Pod<H>| (tried.contains(address), pod.penalties(call));
+        let rank =
+            |address: &SocketAddr, pod: &Pod<H>| (tried.contains(address), pod.penalties(call), self.spares(pod));
         let best = usable().min_by_key(|(address, pod)| {
             // Rendezvous hashing gives a sequence the same pod on every router.
             let order = match call.sequence {
@@ -164,6 +168,11 @@ impl<H> Table<H> {
                 .map_or_else(|| self.draw(&equals, model).unwrap_or(address), |_| address),
             is_drawn: equals.len() > 1,
         })
+    }
+
+    fn spares(&self, pod: &Pod<H>) -> bool {
+        let host = pod.syncer.as_ref().and_then(|it| it.host.as_ref());
+        host.is_some_and(|host| self.in_maintenance.contains(host))
     }
 
     /// Chooses by chance. A canary gets its share; otherwise a pod in doubt gets fewer calls than the others.

@@ -151,3 +151,25 @@ fn a_retired_pod_serves_until_its_successor_is_up() {
     pod(&mut table, 2).set_health(Health::Down);
     assert!(!table.can_remove(address(1)) && send(&mut table, &infer()) == Ok(1));
 }
+
+#[test]
+fn a_host_in_maintenance_finishes_its_sequences_and_serves_only_as_a_last_resort() {
+    let mut table = table();
+    for port in [1, 2] {
+        pod(&mut table, port).syncer = Some(SyncerStatus {
+            ready: true,
+            host: Some(format!("gpu{port}")),
+            ..SyncerStatus::default()
+        });
+    }
+    let spared = send(&mut table, &step(7, true, false)).unwrap();
+    let other = 3 - spared;
+    table.in_maintenance.insert(format!("gpu{spared}"));
+    for id in 10..30 {
+        assert_eq!(send(&mut table, &infer()), Ok(other));
+        assert_eq!(send(&mut table, &step(id, true, true)), Ok(other));
+    }
+    assert_eq!(send(&mut table, &step(7, false, true)), Ok(spared));
+    pod(&mut table, other).set_health(Health::Down);
+    assert_eq!(send(&mut table, &infer()), Ok(spared));
+}

@@ -110,7 +110,7 @@ async fn run_link(
     let mut renewed = dialler.tls.changes();
     let mut stream = connect_in_time(dialler, id, addr).await?;
     *connected_at = Some(Instant::now());
-    let mut views = dialler.views.clone();
+    let (mut views, mut restart) = (dialler.views.clone(), dialler.process.restart.reports());
     let (mut repairs, mut fences) = (
         dialler.engines.redis_votes.subscribe(),
         dialler.engines.seaweedfs_votes.subscribe(),
@@ -118,17 +118,19 @@ async fn run_link(
     let (mut declare_at, mut records_cursor) = (Instant::now(), u64::MAX);
     let (mut sent_views, mut sent_repairs, mut sent_fences) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     loop {
+        let mut declarations = Vec::new();
         tokio::select! {
+            frame = restart.next() => declarations.push(frame),
             changed = views.changed() => changed.map_err(|_| DialError::Stopping)?,
             changed = repairs.changed() => changed.map_err(|_| DialError::Stopping)?,
             changed = fences.changed() => changed.map_err(|_| DialError::Stopping)?,
             // Reconnect to present the renewed certificate. The old link stays open until the new one is established.
             Ok(()) = renewed.changed() => {
                 stream = connect_in_time(dialler, id, addr).await?;
+                restart = dialler.process.restart.reports();
                 continue;
             }
         }
-        let mut declarations = Vec::new();
         if Instant::now() >= declare_at {
             declare_at = Instant::now() + DECLARE_EVERY;
             declarations.push(ToSupervisor::Declarations(dialler.engines.declarations.clone()));

@@ -205,7 +205,7 @@ async fn run(
     };
     // Supervisors renew their own certificates, and read nothing from their outgoing links.
     let renewal = || (peer.role != Role::Supervisor).then(|| context.certificates.renewal(&chain))?;
-    let end = session::run((&cluster, &peer), stream, sources, renewal, context, ended).await;
+    let end = session::run((id, &cluster, &peer), stream, sources, renewal, context, ended).await;
     debug!(%peer, why = end.why, "link ended");
     // At shutdown the core may already be gone.
     let _ = context

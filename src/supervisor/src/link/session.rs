@@ -104,7 +104,7 @@ pub(super) fn queues(role: Role, id: u64, cluster: &ClusterId, context: &LinkCon
 ///
 /// Each part is polled only when its own waker fires, because there may be ten thousand sessions.
 pub(super) async fn run(
-    (cluster, peer): (&ClusterId, &PeerName),
+    (connection, cluster, peer): (u64, &ClusterId, &PeerName),
     stream: impl AsyncRead + AsyncWrite + Send + 'static,
     sources: Sources,
     renewal: impl Fn() -> Option<String> + Send,
@@ -115,7 +115,7 @@ pub(super) async fn run(
     let to = Arc::new(FrameWriter::new(to));
     // Both directions end together, so a frame that is cut off when the race ends does no harm.
     let mut race = FuturesUnordered::from_iter([
-        read((cluster, peer), from, context).boxed(),
+        read((connection, cluster, peer), from, context).boxed(),
         write(&to, cluster, &peer.name, sources, context).boxed(),
         renew(&to, renewal).boxed(),
         to.failed().boxed(),
@@ -125,7 +125,7 @@ pub(super) async fn run(
 }
 
 async fn read(
-    (cluster, peer): (&ClusterId, &PeerName),
+    (connection, cluster, peer): (u64, &ClusterId, &PeerName),
     mut from: impl AsyncRead + Unpin,
     context: &LinkContext,
 ) -> End {
@@ -145,6 +145,10 @@ async fn read(
                 reset: false,
                 why: "it reported under another identity".to_owned(),
             };
+        }
+        if let ToSupervisor::Restart(report) = frame {
+            context.components.set_restart(connection, report);
+            continue;
         }
         let clocks = &context.rules.engines.clocks;
         clocks.receive(cluster.as_str(), &peer.name, &mut frame, Clock.now());
@@ -175,6 +179,7 @@ async fn read(
 
 fn is_from(peer: &PeerName, frame: &ToSupervisor) -> bool {
     let (role, name) = match frame {
+        ToSupervisor::Restart(_) => return true,
         ToSupervisor::Agent(report) => (Role::Agent, report.node.as_str()),
         ToSupervisor::Router(report) => (Role::Router, report.router.as_str()),
         ToSupervisor::Inference(report) => (Role::Router, report.router.as_str()),
@@ -221,8 +226,12 @@ async fn write(to: &Arc<FrameWriter>, cluster: &ClusterId, node: &str, sources: 
             biased;
             () = subscribers.serve(id, to.clone()) => {}
             Err(error) = publish(to, maps) => return error.into(),
+            Err(error) = tell_maintenance(to, context) => return error.into(),
         },
-        Sources::Maps(maps) => return publish(to, maps).await.map_or_else(End::from, |()| End::stopping()),
+        Sources::Maps(maps) => tokio::select! {
+            published = publish(to, maps) => return published.map_or_else(End::from, |()| End::stopping()),
+            Err(error) = tell_maintenance(to, context) => return error.into(),
+        },
         Sources::Redis(orders) => return forward(to, node, orders, FromSupervisor::RedisOrder).await,
         Sources::Seaweedfs(orders) => return forward(to, node, orders, FromSupervisor::SeaweedfsOrder).await,
         Sources::Backup(orders) => tokio::select! {
@@ -263,6 +272,19 @@ async fn tell_time(to: &FrameWriter, context: &LinkContext) -> Result<(), LinkEr
         send(to, Some(FromSupervisor::Time(time))).await?;
         sleep(TIME_EVERY).await;
     }
+}
+
+/// Sends a router the hosts whose Triton servers it should spare.
+async fn tell_maintenance(to: &FrameWriter, context: &LinkContext) -> Result<(), LinkError> {
+    let mut hosts = context.rules.engines.in_maintenance.subscribe();
+    if !hosts.borrow().is_empty() {
+        hosts.mark_changed();
+    }
+    while hosts.changed().await.is_ok() {
+        let frame = FromSupervisor::Maintenance(hosts.borrow_and_update().clone());
+        send(to, Some(frame)).await?;
+    }
+    Ok(())
 }
 
 /// Sends a router the maps of the Redis Clusters.

@@ -388,6 +388,7 @@ impl Core {
             | ToSupervisor::SeaweedfsAgent(_)
             | ToSupervisor::Clients(_)
             | ToSupervisor::Records(_)
+            | ToSupervisor::Restart(_)
             | ToSupervisor::Backup(_) => {}
         }
     }

@@ -72,6 +72,9 @@ pub(super) async fn add_site(api: &Api, status: &mut StatusView) -> Result<(), A
         outlooks
     });
     site::add(status, hosts, &outlooks.await?);
+    if let Some(site) = &mut status.site {
+        site.pending_restarts = api.components.pending_restarts();
+    }
     if let Some((overview, notice)) = status.overview.as_mut().zip(clock_notices(api).first()) {
         overview.summary = format!("{}; {}", overview.summary, notice.problem);
     }

@@ -1,4 +1,5 @@
-//! The task that reads the status all the time, to record availability and to send notifications.
+//! The task that reads the status all the time, to record availability, to send notifications, and to tell routers of
+//! hosts in maintenance mode.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,7 +16,7 @@ use super::views::millis;
 use crate::availability::{Complaint, Month, Recorder, Sample, readings, report};
 use crate::metric;
 use crate::notify::{Input, Notifier, Outbox};
-use crate::site::host_cause;
+use crate::site::{host_cause, tritons_in_maintenance};
 
 const INTERVAL: Duration = Duration::from_millis(500);
 /// A large tier is read less often, so that this takes at most about a twentieth of the time.
@@ -31,6 +32,8 @@ pub(super) async fn run(api: &Api) {
     loop {
         let begun = Clock.now();
         if let Ok(status) = read(api).await {
+            let spared = tritons_in_maintenance(&status);
+            (api.engines.in_maintenance).send_if_modified(|told| std::mem::replace(told, spared) != *told);
             let (now, unix_ms) = (Clock.now(), api.agreed_time());
             let (sample, unplanned) = (sample(api, &status, unix_ms, now.since(started)), unplanned(api));
             let mut stored = api.engines.records.lock();

@@ -148,7 +148,7 @@ fn failure(problem: String) -> FindingView {
         problem,
         lost_guarantee: "availability: the loss of another host may stop services".to_owned(),
         remedy: "check its power and network; its servers rejoin by themselves. If it is gone for good, see \
-                 \"Replace a machine\" in docs/install.md, or `quorate replace-node` on Kubernetes"
+                 \"Replace a dead machine\" in docs/machines.md"
             .to_owned(),
     }
 }

@@ -168,6 +168,7 @@ impl Agent {
                             | FromSupervisor::RedisOrder(_)
                             | FromSupervisor::BackupOrder(_)
                             | FromSupervisor::Time(_)
+                            | FromSupervisor::Maintenance(_)
                             | FromSupervisor::SeaweedfsOrder(_) => {}
                         }
                     }

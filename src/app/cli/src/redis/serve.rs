@@ -43,7 +43,9 @@ pub(super) struct ServeOptions {
 }
 
 pub(super) async fn serve(arguments: ServeOptions, build: BuildInfo) -> anyhow::Result<Exit> {
-    let (client, node) = (arguments.login.client()?, arguments.agent.init(build)?);
+    // Redis takes its configuration file as the first argument.
+    let config = Vec::from_iter(arguments.command.get(1).map(Into::into));
+    let (client, node) = (arguments.login.client()?, arguments.agent.init(build, config)?);
     let options = Options {
         command: [arguments.command, arguments.modules.arguments()?].concat(),
         nodes: arguments.nodes,

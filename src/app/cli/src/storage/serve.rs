@@ -47,7 +47,7 @@ pub(super) async fn serve(mut arguments: ServeOptions, build: BuildInfo) -> anyh
     arguments
         .target
         .default_to([masters_from_args(&command), peers_from_args(&command)].concat());
-    let (client, node) = (arguments.target.client(), arguments.agent.init(build)?);
+    let (client, node) = (arguments.target.client(), arguments.agent.init(build, Vec::new())?);
     let fronts = arguments
         .ports
         .iter()
