@@ -22,6 +22,6 @@ pub use error::KubernetesError;
 pub use event::Event;
 pub use keys::TokenKeys;
 pub use machine::{BoundPod, Machine, PodPlacement};
-pub use pod::{Object, PodView};
+pub use pod::{Object, PodView, SERVING};
 pub use secret::Secret;
 pub use token::PodIdentity;

@@ -10,6 +10,9 @@ use serde_json::json;
 use crate::client::{Kubernetes, ignore_status, with_timeout};
 use crate::error::KubernetesError;
 
+/// The label that is `true` on the pods to which a node-local Service leads.
+pub const SERVING: &str = "quorate.io/serving";
+
 /// An object of the namespace, as events refer to it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Object {

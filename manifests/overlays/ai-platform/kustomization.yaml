@@ -50,4 +50,4 @@ transformers:
     name: tier
     namespace: quorate
   unsetOnly: true
-# From the answers ecc238a3.
+# From the answers 3b3bad44.

@@ -228,12 +228,15 @@ metadata:
     app.kubernetes.io/part-of: quorate
   name: mariadb-rw
 spec:
+  internalTrafficPolicy: Local
   ports:
   - name: mysql
     port: 3306
     targetPort: rw
+  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: mariadb-router
+    quorate.io/serving: "true"
 ---
 apiVersion: v1
 kind: Service
@@ -243,35 +246,25 @@ metadata:
     app.kubernetes.io/part-of: quorate
   name: mariadb-ro
 spec:
+  internalTrafficPolicy: Local
   ports:
   - name: mysql
     port: 3306
     targetPort: ro
+  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: mariadb-router
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  labels:
-    app.kubernetes.io/name: mariadb-router
-    app.kubernetes.io/part-of: quorate
-  name: mariadb-router
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: mariadb-router
+    quorate.io/serving: "true"
 ---
 apiVersion: apps/v1
-kind: Deployment
+kind: DaemonSet
 metadata:
   labels:
     app.kubernetes.io/name: mariadb-router
     app.kubernetes.io/part-of: quorate
   name: mariadb-router
 spec:
-  replicas: 2
+  minReadySeconds: 8
   selector:
     matchLabels:
       app.kubernetes.io/name: mariadb-router
@@ -281,15 +274,6 @@ spec:
         app.kubernetes.io/name: mariadb-router
         app.kubernetes.io/part-of: quorate
     spec:
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-          - podAffinityTerm:
-              labelSelector:
-                matchLabels:
-                  app.kubernetes.io/name: mariadb-router
-              topologyKey: kubernetes.io/hostname
-            weight: 100
       automountServiceAccountToken: false
       containers:
       - args:
@@ -310,7 +294,7 @@ spec:
               command:
               - /quorate
               - sidecar
-              - await-service
+              - await-successor
         name: quorate
         ports:
         - containerPort: 3306
@@ -375,9 +359,7 @@ spec:
           type: RuntimeDefault
       serviceAccountName: quorate-router
       tolerations:
-      - effect: NoSchedule
-        key: nvidia.com/gpu
-        operator: Exists
+      - operator: Exists
       volumes:
       - name: quorate
         secret:
@@ -396,6 +378,11 @@ spec:
       - emptyDir:
           sizeLimit: 2Gi
         name: quorate-spool
+  updateStrategy:
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+    type: RollingUpdate
 ---
 apiVersion: v1
 kind: Service
@@ -405,6 +392,7 @@ metadata:
     app.kubernetes.io/part-of: quorate
   name: redis
 spec:
+  internalTrafficPolicy: Local
   ports:
   - name: redis
     port: 6379
@@ -412,8 +400,10 @@ spec:
   - name: cache
     port: 6380
     targetPort: cache
+  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: mariadb-router
+    quorate.io/serving: "true"
 ---
 apiVersion: v1
 kind: Service
@@ -423,9 +413,12 @@ metadata:
     app.kubernetes.io/part-of: quorate
   name: s3
 spec:
+  internalTrafficPolicy: Local
   ports:
   - name: s3
     port: 8333
     targetPort: s3
+  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: mariadb-router
+    quorate.io/serving: "true"

@@ -26,4 +26,4 @@ resources:
 - supervisors.yaml
 - mariadb.yaml
 secretGenerator: []
-# From the answers 747cbc7d.
+# From the answers 07d3dfdb.

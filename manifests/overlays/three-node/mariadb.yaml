@@ -228,12 +228,15 @@ metadata:
     app.kubernetes.io/part-of: quorate
   name: mariadb-rw
 spec:
+  internalTrafficPolicy: Local
   ports:
   - name: mysql
     port: 3306
     targetPort: rw
+  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: mariadb-router
+    quorate.io/serving: "true"
 ---
 apiVersion: v1
 kind: Service
@@ -243,35 +246,25 @@ metadata:
     app.kubernetes.io/part-of: quorate
   name: mariadb-ro
 spec:
+  internalTrafficPolicy: Local
   ports:
   - name: mysql
     port: 3306
     targetPort: ro
+  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: mariadb-router
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  labels:
-    app.kubernetes.io/name: mariadb-router
-    app.kubernetes.io/part-of: quorate
-  name: mariadb-router
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: mariadb-router
+    quorate.io/serving: "true"
 ---
 apiVersion: apps/v1
-kind: Deployment
+kind: DaemonSet
 metadata:
   labels:
     app.kubernetes.io/name: mariadb-router
     app.kubernetes.io/part-of: quorate
   name: mariadb-router
 spec:
-  replicas: 2
+  minReadySeconds: 8
   selector:
     matchLabels:
       app.kubernetes.io/name: mariadb-router
@@ -281,15 +274,6 @@ spec:
         app.kubernetes.io/name: mariadb-router
         app.kubernetes.io/part-of: quorate
     spec:
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-          - podAffinityTerm:
-              labelSelector:
-                matchLabels:
-                  app.kubernetes.io/name: mariadb-router
-              topologyKey: kubernetes.io/hostname
-            weight: 100
       automountServiceAccountToken: false
       containers:
       - args:
@@ -310,7 +294,7 @@ spec:
               command:
               - /quorate
               - sidecar
-              - await-service
+              - await-successor
         name: quorate
         ports:
         - containerPort: 3306
@@ -367,9 +351,7 @@ spec:
           type: RuntimeDefault
       serviceAccountName: quorate-router
       tolerations:
-      - effect: NoSchedule
-        key: nvidia.com/gpu
-        operator: Exists
+      - operator: Exists
       volumes:
       - name: quorate
         secret:
@@ -385,3 +367,8 @@ spec:
               audience: quorate
               expirationSeconds: 3600
               path: token
+  updateStrategy:
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+    type: RollingUpdate

@@ -381,7 +381,7 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-secrets
     app.kubernetes.io/part-of: quorate
-  name: quorate-secrets-69aa0125
+  name: quorate-secrets-ac5b78c4
 spec:
   backoffLimit: 100
   template:
@@ -396,7 +396,7 @@ spec:
         - /etc/quorate
         env:
         - name: ANSWERS
-          value: sha256-747cbc7d
+          value: sha256-07d3dfdb
         image: localhost/quorate:0.4.0
         name: secrets
         resources:
@@ -464,7 +464,7 @@ spec:
             - /etc/quorate
             env:
             - name: ANSWERS
-              value: sha256-747cbc7d
+              value: sha256-07d3dfdb
             image: localhost/quorate:0.4.0
             name: secrets
             resources:

@@ -7,6 +7,7 @@ pub mod membership;
 pub mod platform;
 mod preflight;
 pub mod replace;
+mod router_switch;
 pub mod secret_storage;
 mod stage;
 pub mod upgrade;

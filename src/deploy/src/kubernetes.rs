@@ -21,6 +21,7 @@ pub(crate) mod folder;
 pub(crate) mod inspect;
 mod mariadb;
 pub(crate) mod monitoring;
+pub(crate) mod node_local;
 mod platform;
 mod redis;
 pub(crate) mod registry;

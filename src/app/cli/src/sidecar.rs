@@ -24,6 +24,8 @@ const START_MAX: Duration = Duration::from_secs(300);
 const QUIET: Duration = Duration::from_secs(3);
 /// The time for every node's kube-proxy to remove a pod from its Services.
 const ENDPOINTS_LAG: Duration = Duration::from_secs(3);
+/// The time for a new router to start, and for the supervisors to list the pods and label it.
+const SUCCESSOR_DELAY: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Clone, clap::Subcommand)]
 pub(super) enum Hook {
@@ -36,6 +38,9 @@ pub(super) enum Hook {
     /// Wait until Services send no new connections here
     #[command(name = "await-service")]
     Service,
+    /// Wait until the supervisors have moved the Services to the next router on this node
+    #[command(name = "await-successor")]
+    Successor,
     /// Add this pod of the inference route to the Service `triton`, once it listens
     JoinService(Member),
     /// Take this pod out of that Service, if it is being deleted
@@ -72,6 +77,7 @@ pub(super) async fn run(hook: Hook) -> anyhow::Result<Exit> {
             }
         }
         Hook::Service => sleep(ENDPOINTS_LAG).await,
+        Hook::Successor => sleep(SUCCESSOR_DELAY + ENDPOINTS_LAG).await,
         Hook::RedisServer { modules, arguments } => {
             let error = Command::new("redis-server")
                 .args(arguments)

@@ -126,8 +126,12 @@ fn every_combination_refers_only_to_objects_files_and_ports_that_exist() {
                 find(&objects, "ServiceAccount", account);
             }
             for port in list(&object["spec"]["ports"]) {
+                let mut selector = object["spec"]["selector"].clone();
+                // The supervisors set this label.
+                let serving = selector.as_object_mut().unwrap().remove("quorate.io/serving");
                 let owner = objects.iter().find(|it| {
-                    it["spec"]["selector"]["matchLabels"] == object["spec"]["selector"]
+                    it["spec"]["selector"]["matchLabels"] == selector
+                        && (it["kind"] == "DaemonSet") == serving.is_some()
                         && it["spec"]["template"].is_object()
                 });
                 let containers = list(&owner.unwrap()["spec"]["template"]["spec"]["containers"]);

@@ -7,7 +7,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::connect::kubernetes;
-use crate::kubernetes::route::{NAME, SERVING};
+use crate::kubernetes::node_local::SERVING;
+use crate::kubernetes::route::NAME;
 
 /// How long a deleted pod waits for another one on its node.
 const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(20);

@@ -19,27 +19,58 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::kubectl::Kubectl;
-use crate::kubernetes;
+use super::router_switch::RouterSwitch;
 use crate::kubernetes::COMPONENT;
-use crate::kubernetes::inspect::Readiness;
+use crate::kubernetes::inspect::{Readiness, is_in_tier};
 use crate::kubernetes::route;
 use crate::site::quorate_yaml::load;
 use crate::site::quorate_yaml::{Backup, Values};
+use crate::site::{hosts_yaml, quorate_yaml};
+use crate::{hosts, kubernetes};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The arguments of `quorate upgrade`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct UpgradeOptions {
-    /// The folder that `quorate manifests` has written
+    /// The folder that `quorate manifests` has written, or the directory with hosts.yaml
     #[arg(value_name = "DIR")]
     dir: PathBuf,
-    /// Only show which pods would be restarted, in which order and why
+    /// Only show which pods would be restarted, in which order and why (Kubernetes)
     #[arg(long)]
     dry_run: bool,
-    /// Minutes that one pod may take to become ready before the upgrade stops
+    /// Minutes that one pod or unit may take to become ready before the upgrade stops
     #[arg(long, value_name = "N", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=1440))]
     patience: u64,
+    /// The user for ssh; one other than root needs passwordless sudo (hosts) [default: root]
+    #[arg(long, value_name = "NAME")]
+    ssh_user: Option<String>,
+    /// Restart a unit even if its service cannot do without it (hosts)
+    #[arg(long)]
+    force: bool,
+}
+
+impl UpgradeOptions {
+    /// The options for a site on hosts; none for a site on Kubernetes.
+    fn of_hosts(&self) -> Result<Option<hosts::upgrade::Options<'_>>, Problem> {
+        let has = |file: &str| self.dir.join(file).exists();
+        if !has(hosts_yaml::FILE) || has(quorate_yaml::FILE) {
+            let misplaced = Problem::usage("--ssh-user and --force are for a site on hosts", "omit them");
+            return (self.ssh_user.is_none() && !self.force)
+                .then_some(None)
+                .ok_or(misplaced);
+        }
+        if self.dry_run {
+            let remedy = "run `quorate init` and compare the directory `hosts` with its previous version";
+            return Err(Problem::usage("a site on hosts has no --dry-run", remedy));
+        }
+        Ok(Some(hosts::upgrade::Options {
+            dir: &self.dir,
+            ssh_user: self.ssh_user.as_deref().unwrap_or("root"),
+            patience: Duration::from_secs(self.patience * 60),
+            force: self.force,
+        }))
+    }
 }
 
 /// The planned rollout of one StatefulSet, Deployment or `DaemonSet`.
@@ -71,18 +102,13 @@ pub(super) fn upgrade_order(values: &Values, object: &Value) -> usize {
         (_, "supervisor") => 0,
         // The backup worker is a client of all the others.
         (Some("Deployment"), Backup::NAME) => 7,
-        (Some("Deployment"), _) => 1,
+        (Some("Deployment" | "DaemonSet"), _) => 1,
         _ if values.clusters.contains_key(name) => 2,
         _ if values.redis.iter().any(|it| it.name == name) => 3,
         _ if name.ends_with("-master") => 4,
         _ if name.ends_with("-volume") => 5,
         _ => 6,
     }
-}
-
-/// Whether the object belongs to the data tier rather than the inference platform.
-pub(super) fn is_in_tier(object: &Value) -> bool {
-    object["metadata"]["labels"][COMPONENT].is_null()
 }
 
 /// Triton's Services and Ingress are applied last, so that a blue-green switch waits for the new pool.
@@ -108,6 +134,9 @@ pub(super) async fn prepare_route(kubectl: &Kubectl, traffic: &[Value]) -> anyho
 /// Applies changed manifests, one component at a time.
 pub fn run(console: Console, options: UpgradeOptions) -> LocalBoxFuture<'static, anyhow::Result<Exit>> {
     Box::pin(async move {
+        if let Some(options) = options.of_hosts()? {
+            return hosts::upgrade::run(console, &options).await;
+        }
         let values = load::read_existing(&options.dir)?;
         let kubectl = Kubectl::new(&values.namespace);
         if !kubernetes::is_current(&options.dir, &values) {
@@ -117,6 +146,7 @@ pub fn run(console: Console, options: UpgradeOptions) -> LocalBoxFuture<'static,
         let mut objects = kubectl.render(&options.dir).await?;
         preflight::prepare(&kubectl, &values, &mut objects).await?;
         let secrets = preflight::secrets(&kubectl, &options.dir, &values).await?;
+        let switch = RouterSwitch::plan(&kubectl, &mut objects).await?;
         let (mut sets, others): (Vec<Value>, Vec<Value>) = objects.into_iter().partition(|object| {
             matches!(
                 object["kind"].as_str(),
@@ -147,6 +177,7 @@ pub fn run(console: Console, options: UpgradeOptions) -> LocalBoxFuture<'static,
                 Duration::from_secs(options.patience * 60),
             )
             .await?;
+            switch.finish(&kubectl).await?;
             kubectl.apply(&traffic).await?;
         }
         if console.json {
@@ -154,16 +185,7 @@ pub fn run(console: Console, options: UpgradeOptions) -> LocalBoxFuture<'static,
             return Ok(Exit::Ok);
         }
         if options.dry_run {
-            for part in workloads.iter().filter(|part| !part.changes.is_empty()) {
-                console.line(format_args!("{}: {}", part.name, part.changes.join(", ")));
-                if let Some(primary) = &part.primary {
-                    console.line(format_args!(
-                        "  replicas first: {primary} is the primary until its turn"
-                    ));
-                }
-                console.line(format_args!("  one after the other: {}", part.pods.join(", ")));
-            }
-            console.remark("a pod that is primary or master hands over before it stops, and the next one waits until the last replicates again");
+            print_plan(console, &workloads);
         }
         match (changed, options.dry_run) {
             (0, _) => console.remark("all pods match the manifests"),
@@ -173,6 +195,19 @@ pub fn run(console: Console, options: UpgradeOptions) -> LocalBoxFuture<'static,
         }
         Ok(Exit::Ok)
     })
+}
+
+fn print_plan(console: Console, workloads: &[WorkloadUpgrade]) {
+    for part in workloads.iter().filter(|part| !part.changes.is_empty()) {
+        console.line(format_args!("{}: {}", part.name, part.changes.join(", ")));
+        if let Some(primary) = &part.primary {
+            console.line(format_args!(
+                "  replicas first: {primary} is the primary until its turn"
+            ));
+        }
+        console.line(format_args!("  one after the other: {}", part.pods.join(", ")));
+    }
+    console.remark("a pod that is primary or master hands over before it stops, and the next one waits until the last replicates again");
 }
 
 pub(super) async fn roll(
@@ -276,7 +311,9 @@ pub(super) async fn require_healthy(kubectl: &Kubectl, workloads: &[WorkloadUpgr
         let Some(present) = kubectl.get(kind, name).await? else {
             continue;
         };
-        let (ready, all) = (count(&present, "readyReplicas"), replicas(&present));
+        let Readiness {
+            ready, desired: all, ..
+        } = Readiness::of(&present);
         // An unfinished rollout may continue, or an interrupted upgrade could never be completed.
         if ready < all && is_fully_updated(&present) {
             let why = format!("{}: {ready} of {all} pods are ready", workload.name);
@@ -291,13 +328,18 @@ fn count(set: &Value, field: &str) -> u64 {
     set["status"][field].as_u64().unwrap_or_default()
 }
 
+/// The number of pods with the newest template.
+fn updated(set: &Value) -> u64 {
+    count(set, "updatedReplicas") + count(set, "updatedNumberScheduled")
+}
+
 fn replicas(set: &Value) -> u64 {
     set["spec"]["replicas"].as_u64().unwrap_or(1)
 }
 
 /// Whether every pod has the newest template, ready or not.
 fn is_fully_updated(set: &Value) -> bool {
-    is_generation_observed(set) && count(set, "updatedReplicas") == replicas(set)
+    is_generation_observed(set) && updated(set) == Readiness::of(set).desired
 }
 
 /// Whether every pod has the newest template and is ready.
@@ -324,11 +366,7 @@ async fn wait_for_rollout(
         if is_rolled_out(&set) {
             return Ok(());
         }
-        let new = if is_generation_observed(&set) {
-            count(&set, "updatedReplicas") + count(&set, "updatedNumberScheduled")
-        } else {
-            0
-        };
+        let new = if is_generation_observed(&set) { updated(&set) } else { 0 };
         let Readiness {
             ready, desired: all, ..
         } = Readiness::of(&set);

@@ -434,3 +434,21 @@ fn only_new_volume_servers_get_a_subdirectory() {
     fs::remove_file(dir.path().join(LOCK_FILE)).unwrap();
     assert_eq!(generate(), existing);
 }
+
+#[test]
+fn only_a_new_site_without_a_selector_gets_node_local_services() {
+    let is_local = |dir: &tempfile::TempDir, settings: &str| {
+        fs::write(dir.path().join("quorate.yaml"), format!("secrets: cluster\n{settings}")).unwrap();
+        write(dir.path(), &[])?;
+        let manifests = fs::read_to_string(dir.path().join("mariadb.yaml")).unwrap();
+        let is_local = manifests.matches("internalTrafficPolicy: Local").count() == 2;
+        assert_eq!(manifests.contains("kind: DaemonSet"), is_local);
+        anyhow::Ok(is_local)
+    };
+    let [new, old, confined] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    assert!(is_local(&new, "").unwrap() && is_local(&new, "routers: 3").unwrap());
+    assert!(!is_local(&old, "node_local: false").unwrap() && !is_local(&old, "").unwrap());
+    let selector = "router_pod: {node_selector: {a: b}}";
+    assert!(!is_local(&confined, selector).unwrap());
+    is_local(&confined, &format!("{selector}\nnode_local: true")).unwrap_err();
+}

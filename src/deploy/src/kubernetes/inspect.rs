@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::builders::PART_OF;
+use super::builders::{COMPONENT, PART_OF};
 
 /// A string field.
 pub(crate) fn text(value: &Value) -> &str {
@@ -63,6 +63,11 @@ pub(crate) fn has_labels(object: &Value, labels: &Value) -> bool {
 /// Whether Quorate has generated the object.
 pub(crate) fn is_ours(object: &Value) -> bool {
     object["metadata"]["labels"][PART_OF] == "quorate"
+}
+
+/// Whether the object belongs to the data tier rather than the inference platform.
+pub(crate) fn is_in_tier(object: &Value) -> bool {
+    object["metadata"]["labels"][COMPONENT].is_null()
 }
 
 /// The images of a pod spec's containers.

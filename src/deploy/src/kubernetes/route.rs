@@ -1,13 +1,11 @@
 //! The inference route: a router on every node, behind the Service `triton`.
 //!
-//! The Service ignores readiness, because a stopped kubelet makes a working router unready, and kube-proxy then drops the node's traffic.
-//! It selects by a label instead, which [`crate::install::membership`] sets when a pod listens and clears before it stops.
+//! The Service is [node-local](super::node_local). [`crate::install::membership`] sets a pod's label when it listens, and
+//! clears it before it stops.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use k8s_openapi::api::apps::v1::{DaemonSetSpec, DaemonSetUpdateStrategy, RollingUpdateDaemonSet};
 use k8s_openapi::api::core::v1::{Container, PodSpec, Probe, VolumeProjection};
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_router::{InferenceServer, InferenceSide};
 use serde_json::{Value, json};
 
@@ -15,6 +13,7 @@ use super::builders::{
     self, App, NONROOT, container, empty_dir, field_env, host_env, http_probe, item, label, mount, ports,
     projected_volume, resources, role, rule, secret_source, service_account, sidecar_hooks, toleration, words,
 };
+use super::node_local::{self, SERVING};
 use super::routers::container::{ADMIN_PORT, secret, token_volume};
 use super::workloads::{self, CONFIG_FILE};
 use crate::site::quorate_yaml::layout::files::CA;
@@ -27,8 +26,6 @@ use crate::site::{Site, roles};
 
 /// The headless Service of the active pool's pods.
 pub(crate) const PODS: &str = "inference-pods";
-/// The label that is `true` on the pods that take connections.
-pub(crate) const SERVING: &str = "quorate.io/serving";
 /// How long the calls of a stopping router may take.
 const DRAIN_S: i64 = 60;
 /// For the `preStop` hook.
@@ -47,17 +44,7 @@ pub(super) fn objects(site: &Site, values: &Values, platform: &Platform) -> anyh
     objects.extend(role(app.metadata(), (&platform.namespace, NAME), rules));
     let config = config(site, values, platform, group)?;
     objects.push(workloads::config_map(app, &config, &mut template));
-    objects.push(app.daemon_set(DaemonSetSpec {
-        update_strategy: Some(DaemonSetUpdateStrategy {
-            type_: Some("RollingUpdate".to_owned()),
-            rolling_update: Some(RollingUpdateDaemonSet {
-                max_surge: Some(IntOrString::Int(1)),
-                max_unavailable: Some(IntOrString::Int(0)),
-            }),
-        }),
-        template,
-        ..DaemonSetSpec::default()
-    }));
+    objects.push(node_local::daemon_set(app, template, None));
     Ok(objects)
 }
 

@@ -80,11 +80,7 @@ fn front(platform: &Platform, name: &str, pods: App<'_>, ports: &[(&str, u16)]) 
     }
     let mut front = App::new(&platform.namespace, route::NAME).service(name, ports);
     front.metadata.annotations = Some(strings(&[ingress::CLUSTER_IP_SERVICE_ANNOTATION]));
-    let spec = front.spec.get_or_insert_default();
-    let selector = spec.selector.get_or_insert_default();
-    selector.extend(strings(&[(route::SERVING, "true")]));
-    (spec.internal_traffic_policy, spec.publish_not_ready_addresses) = (Some("Local".to_owned()), Some(true));
-    front
+    super::node_local::service(front)
 }
 
 /// The name of a pool's Deployment and Service.

@@ -28,6 +28,9 @@ pub(crate) struct Lock {
     /// The name of the routers without MariaDB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) tier: Option<String>,
+    /// Whether the Services and the `coredns` add-on lead to the client's own node.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) node_local: bool,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) mariadb: BTreeSet<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

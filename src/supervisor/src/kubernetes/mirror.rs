@@ -10,7 +10,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
-use quorate_kubernetes::{Kubernetes, KubernetesError, PodView};
+use quorate_kubernetes::{Kubernetes, KubernetesError, PodView, SERVING};
 use quorate_model::cluster::Engine as _;
 use quorate_model::mariadb::{EventLogEntry, RouterReport};
 use quorate_model::{ClusterId, Moment, RouterId};
@@ -88,7 +88,9 @@ impl KubernetesPublisher {
                     if Clock.now() >= next_transfer_at && self.transfer_away_from_primaries(&pods).await.is_some() {
                         next_transfer_at = Clock.now().after(TRANSFER_RETRY);
                     }
-                    self.publish_until_relist(&pods, &mut progress, leader_since).await
+                    let mut failures = Vec::from_iter(self.label_local_routers(&pods).await.err());
+                    failures.extend(self.publish_until_relist(&pods, &mut progress, leader_since).await);
+                    failures
                 }
                 Err(error) => vec![error],
             };
@@ -175,6 +177,19 @@ impl KubernetesPublisher {
             sleep(PUBLISH_INTERVAL).await;
         }
         failures
+    }
+
+    /// Updates the labels by which node-local Services select their routers.
+    async fn label_local_routers(&self, pods: &[PodView]) -> Result<(), KubernetesError> {
+        let is_router = |pod: &&PodView| {
+            pod.labels
+                .get(COMPONENT_LABEL)
+                .is_some_and(|it| it.ends_with("-router"))
+        };
+        for (pod, serves) in updates::serving(&Vec::from_iter(pods.iter().filter(is_router))) {
+            self.kubernetes.label(&pod, SERVING, serves).await?;
+        }
+        Ok(())
     }
 
     /// Updates the role labels. During a failover the old labels stay.

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_kubernetes::{Event, PodView};
+use quorate_kubernetes::{Event, PodView, SERVING};
 use quorate_model::mariadb::{EventKind, EventLogEntry};
 
 /// Label with the role of a database pod.
@@ -39,6 +39,23 @@ pub(super) fn silent(routers: &BTreeMap<String, bool>) -> impl Iterator<Item = &
     let any_reports = routers.values().any(|reports| *reports);
     let silent = routers.iter().filter(move |(_, reports)| any_reports && !**reports);
     silent.map(|(pod, _)| pod)
+}
+
+/// The node-local routers whose label [`SERVING`] is wrong, with the right one, those to add first.
+///
+/// A router is added once it is ready, and stays when its kubelet stops. It is removed only when it is being deleted and
+/// another one serves its node.
+pub(super) fn serving(routers: &[&PodView]) -> Vec<(String, &'static str)> {
+    let is_local = |pod: &&PodView| pod.owner.as_ref().is_some_and(|it| it.kind == "DaemonSet");
+    let serves = |pod: &PodView| pod.labels.get(SERVING).is_some_and(|it| it == "true");
+    let local = || routers.iter().copied().filter(is_local);
+    let has_successor = |pod: &PodView| local().any(|it| it.machine == pod.machine && it.ready);
+    let added = local().filter(|pod| pod.ready && !serves(pod));
+    let removed = local().filter(|pod| pod.deleted && serves(pod) && has_successor(pod));
+    let added = added.map(|pod| (pod.object.name.clone(), "true"));
+    added
+        .chain(removed.map(|pod| (pod.object.name.clone(), "false")))
+        .collect()
 }
 
 /// The Kubernetes events for a journal entry: one on the pods' owner, and one on each pod that it concerns.
@@ -129,6 +146,33 @@ mod tests {
         assert_eq!(out([true, false]), ["b"]);
         assert_eq!(out([true, true]), [""; 0]);
         assert_eq!(out([false, false]), [""; 0]);
+    }
+
+    #[test]
+    fn a_node_local_router_serves_until_its_successor_does() {
+        let pod = |name: &str, node: &str, (ready, deleted, serves): (bool, bool, bool)| {
+            let mut pod = PodView {
+                machine: Some(node.to_owned()),
+                ready,
+                deleted,
+                ..PodView::default()
+            };
+            pod.object.name = name.to_owned();
+            pod.owner.get_or_insert_default().kind = "DaemonSet".to_owned();
+            pod.labels
+                .extend(serves.then(|| (SERVING.to_owned(), "true".to_owned())));
+            pod
+        };
+        let old = pod("old", "n1", (false, true, true));
+        let starting = pod("new", "n1", (false, false, false));
+        let without_kubelet = pod("a", "n2", (false, false, true));
+        let elsewhere = pod("b", "n3", (true, false, true));
+        assert_eq!(serving(&[&old, &starting, &without_kubelet, &elsewhere]), []);
+        let mut ready = pod("new", "n1", (true, false, false));
+        let handover = [("new".to_owned(), "true"), ("old".to_owned(), "false")];
+        assert_eq!(serving(&[&old, &ready]), handover);
+        ready.owner.get_or_insert_default().kind = "ReplicaSet".to_owned();
+        assert_eq!(serving(&[&old, &ready]), []);
     }
 
     #[test]

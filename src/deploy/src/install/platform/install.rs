@@ -15,6 +15,7 @@ use super::step::Step;
 use super::wait::Waiter;
 use crate::install::connect::kubernetes;
 use crate::install::preflight::{Check, Finding};
+use crate::install::router_switch::RouterSwitch;
 use crate::install::secret_storage;
 use crate::install::stage::Stage;
 use crate::install::upgrade;
@@ -65,6 +66,7 @@ pub(super) async fn run(console: Console, options: &Options) -> anyhow::Result<E
     preflight(console, &options.checks, &installation).await?;
     let plan = Plan::new(&installation, &target.dir, options.backup_key.as_deref()).await?;
     let steps = plan.steps(&installation);
+    let switch = RouterSwitch::plan(&installation.kubectl, &mut installation.objects).await?;
     if !target.dry_run {
         let waiter = Waiter {
             console,
@@ -72,6 +74,7 @@ pub(super) async fn run(console: Console, options: &Options) -> anyhow::Result<E
             timeout: options.timeout,
         };
         plan.apply(&installation, waiter).await?;
+        switch.finish(&installation.kubectl).await?;
     }
     target.report(console, &steps, &summary(&installation.values))
 }
@@ -183,10 +186,14 @@ impl Plan {
         kubectl.apply(&installation.stage(Stage::Namespaces)).await?;
         let mut addons = installation.addons.clone();
         kubectl.apply(&addons).await?;
-        if let Some(settings) = addons::directory::coredns(values) {
+        let dns = addons::directory::coredns(values);
+        if let Some(settings) = dns.filter(|_| !values.is_node_local()) {
             addons.extend(installation.patch_coredns(settings, false).await?);
         }
         waiter.ready("add-ons", &addons).await?;
+        if let Some(settings) = dns {
+            installation.switch_dns(settings).await?;
+        }
         if let Some(key) = self.key.take() {
             key.create(waiter.console).await?;
         }

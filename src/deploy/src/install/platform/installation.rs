@@ -13,7 +13,7 @@ use crate::install::upgrade;
 use crate::kubernetes;
 use crate::kubernetes::addons;
 use crate::kubernetes::addons::{COREDNS, Existing};
-use crate::kubernetes::inspect::{is_workload, kind, name};
+use crate::kubernetes::inspect::{images, is_workload, kind, name};
 use crate::site::quorate_yaml::Values;
 use crate::site::quorate_yaml::platform::CoreDns;
 use crate::site::quorate_yaml::{FILE, load};
@@ -49,9 +49,16 @@ impl Installation {
             )
         });
         let mut addons = addons::directory::objects(&values);
-        addons.extend(
-            addons::directory::coredns(&values).map(|it| addons::coredns::config_map(it, &values.cluster_domain)),
-        );
+        if let Some(settings) = addons::directory::coredns(&values) {
+            addons.push(addons::coredns::config_map(settings, &values.cluster_domain));
+            if values.is_node_local() {
+                // The nodes have the image that kubeadm chose, whatever the settings say.
+                let deployment = Kubectl::new(addons::NAMESPACE).get("deployment", COREDNS).await?;
+                let deployment = deployment.unwrap_or_default();
+                let image = images(&deployment["spec"]["template"]["spec"]).next();
+                addons.push(addons::coredns::daemon_set(image.unwrap_or(&settings.image)));
+            }
+        }
         let existing = existing_addons(&kubectl, &values).await?;
         addons.retain(|object| existing.iter().all(|it| !it.replaces.contains(object)));
         Ok(Self {
@@ -82,17 +89,28 @@ impl Installation {
 
     /// Patches the cluster's CoreDNS, and returns the resulting Deployment.
     pub(super) async fn patch_coredns(&self, settings: &CoreDns, dry_run: bool) -> anyhow::Result<Vec<Value>> {
-        let patch = format!("--patch={}", addons::coredns::patch(settings));
+        let patch = addons::coredns::patch(settings, self.values.is_node_local());
+        self.patch_system(&format!("deployment/{COREDNS}"), &patch, dry_run)
+            .await
+    }
+
+    /// Points the DNS Service at the add-on's pods, which must be ready, and stops the other ones.
+    pub(super) async fn switch_dns(&self, settings: &CoreDns) -> anyhow::Result<()> {
+        let is_node_local = self.values.is_node_local();
+        let patch = addons::coredns::service_patch(is_node_local);
+        self.patch_system(addons::coredns::SERVICE, &patch, false).await?;
+        if is_node_local {
+            return self.patch_coredns(settings, false).await.map(drop);
+        }
+        self.kubectl
+            .delete(&[addons::coredns::daemon_set(&settings.image)])
+            .await
+    }
+
+    async fn patch_system(&self, object: &str, patch: &Value, dry_run: bool) -> anyhow::Result<Vec<Value>> {
+        let patch = format!("--patch={patch}");
         let mode = if dry_run { "--dry-run=server" } else { "--dry-run=none" };
-        let args = [
-            "patch",
-            "deployment",
-            COREDNS,
-            "--namespace",
-            addons::NAMESPACE,
-            &patch,
-            mode,
-        ];
+        let args = ["patch", object, "--namespace", addons::NAMESPACE, &patch, mode];
         self.kubectl.objects(&args, &[]).await
     }
 }

@@ -7,8 +7,7 @@ use super::installation::Installation;
 use super::options::{Target, Timeout};
 use super::step::Step;
 use super::wait::Waiter;
-use crate::install::upgrade::is_in_tier;
-use crate::kubernetes::inspect::{Readiness, find, name, namespace, reference};
+use crate::kubernetes::inspect::{Readiness, find, is_in_tier, name, namespace, reference};
 
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct Options {

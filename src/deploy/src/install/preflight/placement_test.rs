@@ -122,7 +122,8 @@ fn a_daemon_set_evicts_also_on_the_control_plane_and_on_a_cordoned_node() {
     let mut site = Fixture::new([30 * GIB; 3]);
     site.leave("cp", 100);
     site.assert_evicts("daemonset/inference-route can evict pods such as shop/filler-cp");
-    site.leave("cp", 128);
+    // The inference route, a router and CoreDNS.
+    site.leave("cp", 160);
     site.assert_fits();
     site.join("cpu2", 0);
     site.object("cpu2")["spec"]["unschedulable"] = true.into();

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::install::connect::kubernetes;
 use crate::install::kubectl::Kubectl;
+use crate::install::router_switch::superseded_by;
 use crate::install::secret_storage;
 use crate::kubernetes::COMPONENT;
 use crate::kubernetes::PART_OF;
@@ -19,8 +20,10 @@ use crate::site::quorate_yaml::{SecretStorage, Values};
 /// to `objects`, without which Helm would later refuse to manage them.
 pub(crate) async fn prepare(kubectl: &Kubectl, values: &Values, objects: &mut [Value]) -> anyhow::Result<()> {
     let mut present = kubectl
-        .list("statefulsets,deployments", &format!("{PART_OF}=quorate"))
+        .list("statefulsets,deployments,daemonsets", &format!("{PART_OF}=quorate"))
         .await?;
+    // The platform and the add-ons may share the namespace, and their DaemonSets hold no data.
+    present.retain(|it| it["kind"] != "DaemonSet" || inspect::name(it).ends_with("-router"));
     if let Some(platform) = &values.platform {
         let kubectl = Kubectl::new(&platform.namespace);
         present.extend(kubectl.list("statefulsets,deployments", COMPONENT).await?);
@@ -116,7 +119,8 @@ fn conflict(present: &Value, objects: &[Value]) -> Option<(String, String)> {
             )
         });
     }
-    next.is_none().then(|| {
+    let superseded = Vec::from_iter(objects.iter().flat_map(superseded_by));
+    (next.is_none() && inspect::find(&superseded, present).is_none()).then(|| {
         let part = format!("{}/{name}", kind.to_lowercase());
         (
             format!("{part} is running but is not in the manifests"),

@@ -48,7 +48,16 @@ pub(crate) fn files(values: &Values) -> Vec<(&'static str, Vec<Value>)> {
             "addons/coredns/configmap",
             vec![coredns::config_map(dns, &values.cluster_domain)],
         ));
-        files.push(("addons/coredns/patch", vec![coredns::patch(dns)]));
+        files.push((
+            "addons/coredns/patch",
+            vec![coredns::patch(dns, values.is_node_local())],
+        ));
+        if values.is_node_local() {
+            files.extend([
+                ("addons/coredns/daemonset", vec![coredns::daemon_set(&dns.image)]),
+                ("addons/coredns/service-patch", vec![coredns::service_patch(true)]),
+            ]);
+        }
     }
     files
 }

@@ -67,6 +67,7 @@ pub fn warnings(dir: &Path) -> anyhow::Result<Vec<String>> {
 fn read(dir: &Path) -> anyhow::Result<Loaded> {
     let (mut values, warnings) = read_settings(&dir.join(FILE))?;
     let installed = locked::read(dir)?;
+    locked::fill_node_local(&mut values, &installed);
     if let Some(platform) = &mut values.platform {
         locked::fill_platform(platform, &installed);
     }

@@ -38,6 +38,13 @@ pub(crate) fn lacks_settings(dir: &Path) -> bool {
     !path.exists() || text.is_ok_and(|it| it.trim().is_empty())
 }
 
+/// Fills in `node_local`. It is enabled for a new site, unless the routers are confined to some nodes.
+pub(super) fn fill_node_local(values: &mut Values, installed: &Lock) {
+    let is_new = installed.namespace.is_none();
+    let default = (is_new || installed.node_local) && values.router_pod.node_selector.is_empty();
+    values.node_local.get_or_insert(default);
+}
+
 /// Fills in the platform's unset settings. They are enabled for a new platform.
 pub(super) fn fill_platform(platform: &mut Platform, installed: &Lock) {
     let installed = installed.platform.as_ref();
@@ -109,6 +116,7 @@ pub(super) fn lock(values: &Values, installed: &Lock) -> Lock {
     Lock {
         namespace: Some(values.namespace.clone()),
         tier: values.tier().map(str::to_owned),
+        node_local: values.is_node_local(),
         mariadb: values.clusters.keys().cloned().collect(),
         redis: redis.collect(),
         seaweedfs: seaweedfs.collect(),

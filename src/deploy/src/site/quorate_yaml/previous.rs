@@ -33,6 +33,7 @@ pub(super) fn lock(dir: &Path) -> Result<Lock, Problem> {
         .first()
         .and_then(|it| text(&it["metadata"]["name"]));
     lock.namespace = Some(namespace.ok_or_else(|| incomplete(NAMESPACE))?);
+    lock.node_local = is_node_local(dir, &lock);
     let damaged = |name: &str| incomplete(&format!("{name}.yaml"));
     let sets = |name: &str| {
         let mut all = required(&format!("{name}.yaml"))?;
@@ -85,6 +86,14 @@ pub(super) fn lock(dir: &Path) -> Result<Lock, Problem> {
         lock.platform = Some(platform(&objects));
     }
     Ok(lock)
+}
+
+/// Whether routers or CoreDNS run as a `DaemonSet`. These releases had neither, but a later lock file may have been deleted.
+fn is_node_local(dir: &Path, lock: &Lock) -> bool {
+    let groups = lock.tier.iter().chain(&lock.mariadb).map(|it| format!("{it}.yaml"));
+    let files = groups.chain(["addons/coredns/daemonset.yaml".to_owned()]);
+    let objects = files.filter_map(|file| read_output(&dir.join(file), "kind").ok()?);
+    objects.flatten().any(|it| it["kind"] == "DaemonSet")
 }
 
 /// Whether Triton's file reaches the end of its pools, and the route if a Service leads to it.

@@ -4,9 +4,9 @@ use quorate_mariadb::config::{Include, ServerConfig, Tuning};
 use quorate_mariadb::{Layout, contract};
 use quorate_output::Problem;
 
-use super::Values;
 use super::placement::Placement;
 use super::validation::wrong;
+use super::{FILE, Values};
 use crate::server_settings;
 use crate::server_settings::{MANAGED, check_settings};
 
@@ -39,6 +39,14 @@ impl Values {
     pub(super) fn check_tuning(&self) -> Result<(), Problem> {
         check_pod("supervisor_pod", &self.supervisor_pod, 0)?;
         check_pod("router_pod", &self.router_pod, 0)?;
+        if self.is_node_local() && self.routers > 0 && !self.router_pod.node_selector.is_empty() {
+            return Err(Problem::usage(
+                format!(
+                    "{FILE}: with node_local, clients on nodes outside router_pod.node_selector would have no router"
+                ),
+                "remove the selector, or set `node_local: false`",
+            ));
+        }
         if let Err(problem) = self.sidecar_resources.check() {
             return wrong(format!("sidecar_resources: {problem}"), "");
         }
@@ -47,17 +55,12 @@ impl Values {
         }
         for (name, it) in &self.clusters {
             check_pod(&format!("clusters.{name}.pod"), &it.pod, it.memory_mib)?;
-            check_settings(
-                super::FILE,
-                &format!("clusters.{name}.settings"),
-                &it.settings,
-                refuse_mariadb,
-            )?;
+            check_settings(FILE, &format!("clusters.{name}.settings"), &it.settings, refuse_mariadb)?;
         }
         for (path, it) in self.redis.with_paths("redis") {
             check_pod(&format!("{path}.pod"), &it.pod, it.memory_mib)?;
-            check_settings(super::FILE, &format!("{path}.settings"), &it.settings, refuse_redis)?;
-            server_settings::check_appendfsync(super::FILE, &format!("{path}.settings"), &it.settings)?;
+            check_settings(FILE, &format!("{path}.settings"), &it.settings, refuse_redis)?;
+            server_settings::check_appendfsync(FILE, &format!("{path}.settings"), &it.settings)?;
         }
         for (path, it) in self.seaweedfs.with_paths("seaweedfs") {
             for (key, pod) in [
@@ -74,12 +77,7 @@ impl Values {
                         "put flags under master, volume or filer",
                     );
                 }
-                check_settings(
-                    super::FILE,
-                    &format!("{path}.settings.{server}"),
-                    flags,
-                    refuse_seaweedfs,
-                )?;
+                check_settings(FILE, &format!("{path}.settings.{server}"), flags, refuse_seaweedfs)?;
             }
         }
         Ok(())

@@ -61,8 +61,13 @@ pub struct Values {
     /// Requests and limits of sidecars.
     #[serde(skip_serializing_if = "Resources::is_empty")]
     pub(crate) sidecar_resources: Resources,
-    /// Routers behind the Services `NAME-rw` and `NAME-ro`, for applications without a sidecar. 0: none.
+    /// Routers behind the Services `NAME-rw` and `NAME-ro`, for applications without a sidecar. 0: none. With `node_local`,
+    /// any other number means one on each node.
     pub(crate) routers: u32,
+    /// Whether those routers and the `coredns` add-on run on every node and serve only that node, so that the loss of a
+    /// machine breaks no connection of another. Unless set: true for a new site without `router_pod.node_selector`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) node_local: Option<bool>,
     /// Whether routers and sidecars offer MySQL clients TLS with a self-signed certificate. False unless set; a generated file sets it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) self_signed_tls: bool,
@@ -162,6 +167,7 @@ impl Default for Values {
             router_pod: Placement::default(),
             sidecar_resources: Resources::default(),
             routers: 2,
+            node_local: None,
             self_signed_tls: true,
             istio_annotation: true,
             applications: vec!["default/*".to_owned()],
@@ -202,6 +208,10 @@ impl Values {
             .chain(self.platform.iter().flat_map(Platform::images))
             .chain([self.image.as_str()])
             .collect()
+    }
+
+    pub(crate) fn is_node_local(&self) -> bool {
+        self.node_local == Some(true)
     }
 
     /// The name of the routers without MariaDB, if there are any.

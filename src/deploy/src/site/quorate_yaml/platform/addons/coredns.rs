@@ -13,11 +13,11 @@ use crate::site::quorate_yaml::validation::{is_domain, require};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct CoreDns {
-    /// Number of pods, each on another worker.
+    /// Number of pods, each on another worker. With `node_local`, every node has one instead.
     pub replicas: u16,
     /// Name servers by zone, or for `.` all other names. Names that are not forwarded get NXDOMAIN.
     pub forward: BTreeMap<String, Vec<String>>,
-    /// The image that the cluster's CoreDNS already runs, for the offline image list.
+    /// The image that the cluster's CoreDNS already runs, for the offline image list and `addons/coredns`.
     pub image: String,
 }
 
