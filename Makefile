@@ -110,7 +110,7 @@ verify: ## Everything, optimised, with fresh seeds; skips what passed on this tr
 	@scripts/setup.sh --dev
 	@$(CARGO) xtask verify $(SELECT)
 
-test-kubernetes: ## Install the bundle on a real three-node Kubernetes on this machine and take machines away (SUITES="tier engines gitops adopt restore platform migration scheduling" ONLY=drain KEEP=1); needs root
+test-kubernetes: ## Install the bundle on a real three-node Kubernetes on this machine and take machines away (SUITES="tier engines gitops adopt restore platform migration chores scheduling" ONLY=drain KEEP=1); needs root
 	@CARGO="$(CARGO)" chaos-tests/kubernetes/test.sh $(SUITES)
 
 soak: ## `make verify` and the runs that take hours: other server versions, compatibility suites, random faults, fuzzing

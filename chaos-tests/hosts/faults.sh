@@ -105,7 +105,7 @@ freeze_service() { signal "$1" STOP "^[^ ]*${SERVICES[$2]}"; } # freeze_service 
 
 shut_down() { # shut_down HOST: stops its units in order, as systemd does, and switches it off
   on "$1" pkill -KILL --full 'systemctl '
-  signal "$1" TERM '^[^ ]*quorate (agent|supervise|redis serve|storage serve) '
+  signal "$1" TERM '^[^ ]*quorate (agent|supervise|redis serve|storage serve) ' || true
   while on "$1" pgrep --full '^[^ ]*quorate (agent|supervise|redis serve|storage serve) '; do sleep 0.5; done
   signal "$1" TERM '^[^ ]*quorate route ' || true
   sleep 1

@@ -5,7 +5,7 @@
 set -Eeuo pipefail
 [ $$ = 1 ] || { echo "$0 must be the first process of new PID, mount and network namespaces" >&2; exit 2; }
 readonly WAIT_S=120
-declare -rA ADDRESSES=([db1]=10.0.0.1 [db2]=10.0.0.2 [db3]=10.0.0.3 [app1]=10.0.0.4 [spare]=10.0.0.5)
+declare -rA ADDRESSES=([db1]=10.0.0.1 [db2]=10.0.0.2 [db3]=10.0.0.3 [app1]=10.0.0.4 [spare]=10.0.0.5 [db4]=10.0.0.6)
 PATH=/usr/bin:/usr/sbin:$PATH:$HOME/.local/bin
 unset "${!QUORATE_@}"
 declare -A pids parents
@@ -23,13 +23,14 @@ mount -t tmpfs tmpfs /run
 mkdir /run/bin /run/work /run/disks
 touch /run/bin/quorate
 install "$(dirname "${BASH_SOURCE[0]}")/systemctl.sh" /run/bin/systemctl
+install "$(dirname "${BASH_SOURCE[0]}")/ssh.sh" /run/bin/ssh
 if weed=$(command -v weed); then install "$weed" /run/bin/weed; fi
 mount -t overlay -o lowerdir=/run/bin:/usr/bin overlay /usr/bin
 mount --bind "$1" /usr/bin/quorate
 mount --rbind "$2" /run/work
 cd /run/work || exit
 chmod 755 .
-mkdir log tier
+mkdir log pids tier
 # Without its own address, a bridge takes that of a port, and changes it when that host is lost.
 ip link add switch address 02:00:00:00:00:fe type bridge
 ip address add "${ADDRESSES[${LOCAL_HOST:-none}]:-10.0.0.254}/24" dev switch
@@ -63,6 +64,7 @@ boot() { # boot HOST: from its disk, with the units that are enabled there
   local parent=$! pid='' address=${ADDRESSES[$1]}
   until pid=$(xargs <"/proc/$parent/task/$parent/children") && grep -qsx sleep "/proc/$pid/comm"; do sleep 0.05; done
   pids[$1]=$pid parents[$1]=$parent
+  echo "$pid" >"pids/$address"
   if [ ${#network[@]} != 0 ]; then
     ip link add "port$pid" master switch up type veth peer name eth0 address "02:00:00:00:00:0${address##*.}" netns "$pid"
     on "$1" sh -ec "ip address add $address/24 dev eth0; ip link set eth0 up"

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Replaces systemctl on hosts without systemd. `enable` runs the units' own commands, as their user, with their environment,
-# condition and restart policy. `default` does so again after a boot.
+# condition and restart policy. `default` does so again after a boot. `stop` and `restart` take one unit.
 set -u
 shopt -s nullglob
 readonly UNITS=/etc/systemd/system
@@ -32,7 +32,21 @@ supervise() {
   done
 }
 
-start() { supervise </dev/null >>"/run/work/log/$HOSTNAME-$unit" 2>&1 & }
+start() {
+  supervise </dev/null >>"/run/work/log/$HOSTNAME-$unit" 2>&1 &
+  echo $! >"/tmp/$unit.pid"
+}
+
+stop() { # As with KillMode=mixed, only the main process gets SIGTERM.
+  local loop main
+  loop=$(cat "/tmp/$unit.pid") || exit
+  kill -STOP "$loop"
+  main=$(pgrep --parent "$loop")
+  kill -KILL "$loop"
+  [ -z "$main" ] || kill -TERM "$main"
+  # The host's first process reaps nothing.
+  while grep -qs '^State:\s*[^Z[:space:]]' "/proc/${main:-none}/status"; do sleep 0.1; done
+}
 
 case $1 in
   enable)
@@ -42,5 +56,7 @@ case $1 in
       if [[ $unit == *.service && ! -e $ENABLED/$unit ]]; then ln -s "$UNITS/$unit" "$ENABLED" && start; fi
     done
     ;;
+  stop) unit=${2%.service}.service && stop ;;
+  restart) unit=${2%.service}.service && stop && start ;;
   default) for link in "$ENABLED"/*.service; do unit=${link##*/} && start; done ;;
 esac

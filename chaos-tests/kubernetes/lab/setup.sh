@@ -17,6 +17,7 @@ for suite; do
     tier) images+=(triton) ;;
     engines) "$root/scripts/debian13.sh" make >/dev/null; images+=(redis seaweedfs mariadb_next) ;;
     platform | migration) "$root/scripts/setup.sh" --kubernetes-site; "$root/scripts/install-triton.sh"; images+=(redis seaweedfs triton coredns) ;;
+    chores) "$root/scripts/setup.sh" --kubernetes-site; images+=(redis seaweedfs coredns) ;;
     scheduling) "$root/scripts/setup.sh" --kubernetes-site ;;
     restore) images+=(redis seaweedfs) ;;
     gitops) "$here/gitops.sh"; images+=(redis seaweedfs) ;;

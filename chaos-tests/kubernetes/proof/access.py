@@ -6,7 +6,7 @@ import time
 import urllib.error
 from functools import cache
 
-from . import faults, ledger, quorate
+from . import faults, ledger, manifests, quorate
 from .cluster import ADMIN, STATE, api, api_server_away, apply, http, is_ready, kubectl, lab, parse, pods, refusal, run, say, until
 
 
@@ -85,13 +85,24 @@ def two_routers_apart():
     return min(machines.items())
 
 
+def switch_routers(node_local):
+    """Between a Deployment, as on a site from an earlier release, and one router per node. No writer may see an error."""
+    folder = manifests.folder("switched", secrets="cluster", applications=["default/*", "apps/*"], node_local=node_local)
+    with ledger.watched():
+        run("quorate", "upgrade", folder)
+        until("the former routers are gone", lambda: len(pods(prefix="mariadb-router-")) == (3 if node_local else 2))
+
+
 def a_router_on_a_lost_machine_leaves_its_services_before_kubernetes_notices():
+    """Without `node_local`, clients on every machine may be using that router."""
+    switch_routers(node_local=False)
     (router, node), begun = two_routers_apart(), time.monotonic()
-    with ledger.watched(hit=[node]), faults.without(node, "cut"):
+    with ledger.watched(hit=[node], may_fail=["service"]), faults.without(node, "cut"):
         until("it leaves", lambda: router not in endpoints(), 60, pause=0.2)
         say(f"left after {time.monotonic() - begun:.1f} s")
         assert is_ready(api(f"/api/v1/nodes/{node}")) and endpoints()
     until("it is back", lambda: router in endpoints())
+    switch_routers(node_local=True)
 
 
 def complains(operation, since):
@@ -121,7 +132,8 @@ def miss(resource, verb):
             kubectl("label pod -n quorate mariadb-0 quorate.io/role-")
             fails("label a pod")
         case "pods/status", "patch":
-            router, node = two_routers_apart()
+            router = min(endpoints())
+            node = quorate.machine(router)
             # From the supervisors only: it stays ready for its kubelet.
             rules = "add table inet deaf; add chain inet deaf out { type filter hook output priority 0; }; add rule inet deaf out tcp dport 7002 drop"
             task = pods()[router]["status"]["containerStatuses"][0]["containerID"].split("/")[-1]

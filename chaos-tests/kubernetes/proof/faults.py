@@ -113,7 +113,7 @@ def a_pod_gets_a_new_address_while_dns_answers_the_old_one():
 def every_pod_is_restarted_with_a_switchover_first():
     former = {it["metadata"]["name"] for it in api("/api/v1/namespaces/quorate/events")["items"]}
     with ledger.watched():
-        for part in ["statefulset/mariadb", "statefulset/supervisor", "deployment/mariadb-router"]:
+        for part in ["statefulset/mariadb", "statefulset/supervisor", "daemonset/mariadb-router"]:
             kubectl(f"rollout restart -n quorate {part}")
             rolled_out(part)
     events = api("/api/v1/namespaces/quorate/events?fieldSelector=reason=EpochBegan")["items"]

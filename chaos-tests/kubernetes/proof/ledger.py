@@ -120,12 +120,12 @@ def agrees_with_status():
 
 @contextmanager
 def watched(hit=(), may_fail=()):
-    """Accounts for what happens inside. `hit`: machines that are taken away, with the routers of the Services on them."""
+    """Accounts for what happens inside. `hit`: machines that are taken away, with their writers."""
     begun = time.time()
     yield
     quorate.healthy()
     flowing()
-    account(begun, [it for it in NODES if it not in hit], [*may_fail, *(["service"] if hit else [])])
+    account(begun, [it for it in NODES if it not in hit], may_fail)
     until("rows are written where `status` says", agrees_with_status, 30)
 
 

@@ -153,7 +153,7 @@ def the_guide_takes_over_from_the_sites_triton_without_a_failed_inference():
     assert served_factor() == 2
     assert nodes_of(NAMESPACE, "triton-") == ["n1", "n2"]
     assert nodes_of("quorate", "redis-") == sorted(NODES * 2)
-    assert len(set(nodes_of("kube-system", "coredns")) - {"cp"}) == 2
+    assert nodes_of("kube-system", "quorate-coredns") == ["cp", *NODES]
     recovered(2)
 
 

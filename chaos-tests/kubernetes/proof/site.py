@@ -29,7 +29,8 @@ def addons():
     columns = "NAME:.metadata.name,LABELS:.metadata.labels,GENERATION:.metadata.generation,SERVICE:.spec.service"
     kinds = "daemonsets,runtimeclasses,apiservices"
     pools = kubectl("get ipaddresspools,l2advertisements -A -o name")
-    return pools + kubectl(f"get {kinds} -n kube-system -o custom-columns={columns}")
+    foreign = "app.kubernetes.io/name!=quorate-coredns"
+    return pools + kubectl(f"get {kinds} -n kube-system -l {foreign} -o custom-columns={columns}")
 
 
 def follow_guide(page, marker):

@@ -108,9 +108,9 @@ def a_deleted_tier_comes_back_with_its_data_through_helm():
     quorate.healthy()
     ledger.flowing()
     with ledger.watched():
-        wider = manifests.folder("wider", secrets="cluster", applications=["default/*", "apps/*"], routers=3)
+        wider = manifests.folder("wider", secrets="cluster", applications=["default/*", "apps/*"], routers=4, node_local=False)
         run("quorate", "upgrade", wider)
-        assert len(pods(prefix="mariadb-router-")) == 3
+        until("four routers replace the node-local ones", lambda: len(pods(prefix="mariadb-router-")) == 4)
         run(*helm, wider)
 
 

@@ -50,8 +50,6 @@ pub struct Round {
     pub acknowledged: usize,
     /// How many of them Redis lost with its asynchronous tail.
     pub redis_tail: usize,
-    /// Where `quorate availability` differs from what the clients saw.
-    pub report_errors: Vec<String>,
     /// Why the round failed; empty if it passed.
     pub failures: Vec<String>,
 }
@@ -83,7 +81,6 @@ pub fn run(binary: &Path, seed: u64, options: &Options) -> Result<Round> {
         after_cut: BTreeMap::new(),
         acknowledged: 0,
         redis_tail: 0,
-        report_errors: Vec::new(),
         failures: Vec::new(),
     };
     if let Err(error) = round.play(&mut site, options.heal, &evidence) {
@@ -157,7 +154,8 @@ impl Round {
         course.steps.push((Clock.now(), "cut"));
         site.run(&format!("unplug {}", self.draw.cut))?;
         load.await_writes(heal).context("after the cut")?;
-        self.report_errors = drill::check_report(site, load, course.steps[0].0)?;
+        self.failures
+            .extend(drill::check_report(site, load, course.steps[0].0)?);
         site.save_reports(&course.evidence.join("after-the-cut"))
     }
 
@@ -268,7 +266,7 @@ impl fmt::Display for Round {
                 "\n      {engine} took {outage:.1?} to recover, over {RECOVERY_TARGET:?}"
             )?;
         }
-        for failure in self.report_errors.iter().chain(&self.failures) {
+        for failure in &self.failures {
             write!(f, "\n      {failure}")?;
         }
         if !self.failures.is_empty() {

@@ -165,7 +165,7 @@ fn rewind(site: &mut Site, host: &str) -> Result<()> {
     Ok(())
 }
 
-/// Follows "Replace a machine" in the manual, for the supervisor only. Every host is restarted, so any may be blamed.
+/// Replaces a supervisor by hand, as the manual describes. Every host is restarted, so any may be blamed.
 fn replace_supervisor(site: &mut Site, old: &str, load: &Load, heal: Duration) -> Result<Vec<String>> {
     site.run(&format!("move_supervisor {old}"))?;
     for host in DATA_HOSTS.iter().filter(|host| **host != old) {

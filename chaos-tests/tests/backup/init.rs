@@ -23,6 +23,12 @@ fn run(script: &str, arguments: impl IntoIterator<Item = impl AsRef<OsStr>>) {
     assert!(status.success(), "{script}: {status}");
 }
 
+fn run_with_application(script: &str, arguments: &[&str]) {
+    let python = Clients::new(Path::new(SOURCES), "init").unwrap().python().unwrap();
+    let application = [python.get_program()].into_iter().chain(python.get_args());
+    run(script, arguments.iter().map(OsStr::new).chain(application));
+}
+
 /// Scenario: An operator generates a MariaDB tier with `quorate init` and installs it on three hosts. It accepts writes and
 /// is backed up, and a host refuses the files of another host.
 #[test]
@@ -42,9 +48,19 @@ fn generated_hosts_with_all_engines_are_restored_from_the_repository() {
 /// The status names every server's host, reports the loss, and is healthy again after the host boots.
 #[test]
 fn a_generated_site_survives_the_loss_of_a_host() {
-    let python = Clients::new(Path::new(SOURCES), "init").unwrap().python().unwrap();
-    run(
-        "host_loss.sh",
-        [python.get_program()].into_iter().chain(python.get_args()),
-    );
+    run_with_application("host_loss.sh", &[]);
+}
+
+/// Scenario: A data host dies for good under load, and `quorate upgrade` replaces it by one with a new name and address. The
+/// status forgets the old host, and the site survives the loss of another one with every acknowledged write.
+#[test]
+fn a_dead_host_is_replaced_under_a_new_name() {
+    run_with_application("chores.sh", &["replace"]);
+}
+
+/// Scenario: Under load, a changed setting shows as a pending restart, and `quorate upgrade` applies it without a failed
+/// request. A fourth data host is added, and the whole site is stopped and started. No acknowledged write is lost.
+#[test]
+fn a_site_is_reconfigured_and_enlarged_and_stopped() {
+    run_with_application("chores.sh", &["grow"]);
 }

@@ -1,4 +1,4 @@
-"""The application and the checks of host_loss.sh. `run.py STEP` runs one step in the operator's directory.
+"""The application and the checks of host_loss.sh and chores.sh. `run.py STEP` runs a step in the working directory.
 
 `write` appends each attempt to `ledger-WRITER`. The other steps read those files, `status.json`, and `loss`, which has
 the times just before and after the host lost power.
@@ -57,7 +57,7 @@ def create():
 def keep_writing(writer, engine):
     client = None
     with open(f"ledger-{writer}", "a", buffering=1) as file:
-        for count in itertools.count():
+        for count in itertools.takewhile(lambda _: not Path("stop-writing").exists(), itertools.count()):
             key, begun, error = f"{writer}-{count}", time.time(), None
             try:
                 client = client or engine()
@@ -86,21 +86,42 @@ def await_writes():
 
 
 def verify():
-    """Reads every acknowledged write. Only Redis may lack some: the last ones that one shard took before the loss."""
+    """Reads every acknowledged write. Only Redis may lack some: the last ones that one shard took before the loss.
+
+    Those are noted in `redis-tail`, so that a later loss is judged by itself.
+    """
     cut, dead = loss()
     shards_with_loss = 0
+    excused = Path("redis-tail")
+    earlier = set(excused.read_text().split()) if excused.exists() else set()
     for writer, engine in WRITERS.items():
         writes = acknowledged(writer)
         assert writes[0].ended < cut - REDIS_TAIL_S and writes[-1].begun > dead, f"{writer} did not span the loss"
         found = list(zip(writes, engine().read([it.key for it in writes]), strict=True))
         wrong = [it for it, content in found if content not in (None, value(it.key))]
         assert not wrong, f"{engine.name} returned wrong content for {wrong}"
-        lost = [it for it, content in found if content is None]
+        lost = [it for it, content in found if content is None and it.key not in earlier]
         tail = [it for it in writes if engine is Redis and it.ended > cut - REDIS_TAIL_S and it.begun < dead]
         assert set(lost) <= set(tail), f"{engine.name} lost {lost}; the host was lost at {cut}"
         shards_with_loss += bool(lost)
+        with excused.open("a") as file:
+            print(*(it.key for it in lost), file=file)
         print(f"{engine.name} {writer}: {len(writes)} acknowledged, {len(lost)} lost")
     assert shards_with_loss <= 1, "a Redis shard lost writes although its master survived"
+
+
+def complete():
+    """Every acknowledged write can be read, without exception."""
+    for writer, engine in WRITERS.items():
+        keys = [it.key for it in acknowledged(writer)]
+        lost = [key for key, content in zip(keys, engine().read(keys), strict=True) if content != value(key)]
+        assert keys and not lost, f"{engine.name} lost {lost}"
+        print(f"{engine.name} {writer}: {len(keys)} acknowledged, {len(ledger(writer)) - len(keys)} failed")
+
+
+def no_errors():
+    failed = [it for writer in WRITERS for it in ledger(writer) if it.error]
+    assert not failed, failed[:5]
 
 
 def gaps():
@@ -156,5 +177,5 @@ def degraded(host):
 
 
 if __name__ == "__main__":
-    steps = [create, write, await_writes, verify, gaps, primary_host, host_names, degraded]
+    steps = [create, write, await_writes, verify, complete, no_errors, gaps, primary_host, host_names, degraded]
     {it.__name__.replace("_", "-"): it for it in steps}[sys.argv[1]](*sys.argv[2:])
