@@ -125,6 +125,7 @@ impl SeaweedfsController {
                     &self.members.known_servers,
                     &self.frontends,
                     &self.planner_state.inventory,
+                    &cx.record.state.drained,
                 );
                 self.status.without_masters(cx, why, servers);
                 self.events.track(cx, self.status.findings(), false, &mut self.effects);
@@ -200,6 +201,7 @@ impl SeaweedfsController {
             &self.members.known_servers,
             &self.frontends,
             &self.planner_state.inventory,
+            &cx.record.state.drained,
         );
         self.status
             .update_from_survey(cx, &view, &self.repairs, &self.policies, &self.frontends, servers);

@@ -59,11 +59,16 @@ pub(super) fn prepare(
     match request {
         Request::Policy(edit) => policy(cx, edit, view?, sync),
         Request::Start(task) => {
-            let mut task = task.clone();
+            let (mut task, view) = (task.clone(), view?);
             if let Goal::Drain(server) = &mut task.goal {
                 *server = address(server);
+                let is_gone = !view.is_partial && !view.listed.servers.contains_key(server);
+                if is_gone && known_servers.volume_servers.contains_key(server) {
+                    let what = format!("{server} is down and no longer awaited; repair replaces its copies");
+                    return Ok(mark_drained(server.clone(), true, what));
+                }
             }
-            job(cx, task, view?)
+            job(cx, task, view)
         }
         Request::Undrain(name) => {
             let server = address(name);
@@ -74,17 +79,18 @@ pub(super) fn prepare(
                 ));
             }
             let what = format!("{server} may hold volumes again");
-            let event = Some(Note::new("undrained", what.clone()));
-            let change = Some(RecordChange::Engine {
-                change: Change::Drained { server, on: false },
-                event,
-            });
-            Ok(Prepared {
-                plan: vec![what],
-                details: serde_json::Value::Null,
-                change,
-            })
+            Ok(mark_drained(server, false, what))
         }
+    }
+}
+
+fn mark_drained(server: String, on: bool, what: String) -> Prepared<Seaweedfs> {
+    let event = Some(Note::new(if on { "drained" } else { "undrained" }, what.clone()));
+    let change = Change::Drained { server, on };
+    Prepared {
+        plan: vec![what],
+        details: serde_json::Value::Null,
+        change: Some(RecordChange::Engine { change, event }),
     }
 }
 

@@ -17,6 +17,7 @@ pub(super) fn list(
     known_servers: &KnownServers,
     health: &FrontendHealth,
     inventory: &VolumeInventory,
+    drained: &BTreeSet<String>,
 ) -> Vec<ServerView> {
     let mut servers = Vec::new();
     for (master, responds) in health.masters.responds.iter().flatten() {
@@ -38,7 +39,9 @@ pub(super) fn list(
         NodeStateView::Unknown
     };
     let mut volume_servers = inventory.servers_with_missing_copies();
-    volume_servers.extend(known_servers.volume_servers.keys());
+    // A drained server that has stopped has left the cluster.
+    let has_left = |it: &String| drained.contains(it) && view.is_some_and(|view| !view.listed.servers.contains_key(it));
+    volume_servers.extend(known_servers.volume_servers.keys().filter(|it| !has_left(it)));
     for address in volume_servers {
         let mut entry = server(known_servers, ServerRole::Volume, address, unlisted);
         if let Some(view) = view

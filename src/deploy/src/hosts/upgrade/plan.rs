@@ -79,6 +79,16 @@ pub(super) fn obstacle(status: &StatusView, units: &Units, next: &Restart) -> Op
     if is_replacing && (next.service == Service::Supervision || next.unit.starts_with(MASTER)) {
         return None;
     }
+    if next.unit.starts_with(MASTER) {
+        // A new filer cannot join before the masters have restarted, so the forecast for the whole host would not do.
+        let masters = hosts(status).flat_map(|host| host.servers.iter().map(move |it| (&host.name, it)));
+        let masters =
+            Vec::from_iter(masters.filter(|(_, it)| (it.service, it.role) == (Service::S3, HostedRole::Master)));
+        let left = masters
+            .iter()
+            .filter(|(host, it)| **host != next.host && it.state == NodeStateView::Healthy);
+        return (left.count() * 2 <= masters.len()).then(|| format!("the other masters need {next} for a majority"));
+    }
     let mut forecast = host(status, &next.host)?.forecast.iter();
     let stopped =
         forecast.find(|it| it.service == next.service && matches!(it.outcome, Outcome::Stops | Outcome::Unknown));
