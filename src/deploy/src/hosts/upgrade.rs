@@ -55,7 +55,7 @@ pub(crate) async fn run(console: Console, options: &Options<'_>) -> anyhow::Resu
     upgrade.install().await?;
     let (mut restarted, mut retired) = (Vec::new(), BTreeSet::new());
     loop {
-        let status = upgrade.wait(|status| plan::blind_spot(status, upgrade.units)).await?;
+        let status = upgrade.wait(plan::blind_spot).await?;
         upgrade.retire_volume_servers(&status, &mut retired).await;
         let Some(next) = plan::next(&status, upgrade.units) else {
             break;

@@ -157,10 +157,12 @@ fn member<'a>(service: Service, cluster: &str, it: &'a ServerView) -> Found<'a> 
         },
         host: Some(it.host.as_str()).filter(|host| !host.is_empty() && *host != address),
         address,
-        responds: matches!(
-            it.state,
-            NodeStateView::Healthy | NodeStateView::Joining | NodeStateView::Lagging
-        ),
+        responds: match it.state {
+            NodeStateView::Healthy | NodeStateView::Joining | NodeStateView::Lagging => true,
+            // A stuck Redis server answers with an error, and a stuck SeaweedFS server not at all.
+            NodeStateView::Stuck => service == Service::Redis,
+            _ => false,
+        },
     }
 }
 

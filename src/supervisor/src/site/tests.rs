@@ -196,3 +196,26 @@ fn without_a_quorum_only_the_hosts_that_need_a_failover_cannot_be_lost() {
     assert_eq!(stopped(&status, "db1"), [Service::Sql, Service::S3]);
     assert_eq!(stopped(&status, "app1"), []);
 }
+
+#[test]
+fn a_host_whose_redis_answers_with_an_error_is_not_down() {
+    let state = |field: &str| {
+        let status = described(with(without(healthy(), "db1"), field, json!("stuck")));
+        status.site.unwrap().host("db1").unwrap().state
+    };
+    assert_eq!(state("/redis/0/members/0/state"), HostState::Degraded);
+    assert_eq!(state("/seaweedfs/0/members/3/state"), HostState::Down);
+}
+
+#[test]
+fn a_triton_is_spared_only_while_its_whole_host_is_in_maintenance() {
+    let mut site = described(healthy());
+    let hosts = &mut site.site.as_mut().unwrap().hosts;
+    for host in hosts.iter_mut().filter(|it| it.name != "db3") {
+        host.servers[0].service = Service::Inference;
+    }
+    for host in hosts.iter_mut().filter(|it| ["db2", "db3"].contains(&it.name.as_str())) {
+        host.state = HostState::Maintenance;
+    }
+    assert_eq!(tritons_in_maintenance(&site), ["db2".to_owned()].into());
+}

@@ -64,13 +64,10 @@ pub(super) fn next(status: &StatusView, units: &Units) -> Option<Restart> {
     ranked.min_by_key(|(rank, _)| *rank).map(|(_, restart)| restart)
 }
 
-/// What would keep an outdated process from being listed: a supervisor of an earlier release, or a host that is silent.
-pub(super) fn blind_spot(status: &StatusView, units: &Units) -> Option<String> {
-    if status.site.is_none() {
-        return Some("the supervisors list no hosts; restart those of a release before 0.4.0 by hand".to_owned());
-    }
-    let down = hosts(status).find(|it| it.state == HostState::Down && units.contains_key(&it.name));
-    down.map(|it| format!("{} does not report", it.name))
+/// Why the status cannot list the outdated processes, if it cannot.
+pub(super) fn blind_spot(status: &StatusView) -> Option<String> {
+    let why = "the supervisors list no hosts; restart those of a release before 0.4.0 by hand";
+    status.site.is_none().then(|| why.to_owned())
 }
 
 /// Why the unit must not restart now.
