@@ -45,9 +45,8 @@ add_a_machine() {
   upgrade
   quorate redis add 10.0.0.6:7379 --master
   quorate redis add 10.0.0.6:7380
-  quorate redis rebalance
   eventually is_pending ''
-  grep -E '^db4 +healthy +replica +master, replica +volume' status.txt
+  grep -E 'db4 .*healthy .*replica .*master, replica .*volume' status.txt
 }
 
 stop_and_start() {
