@@ -19,6 +19,26 @@ pub(crate) struct ClusterStatus {
     is_leader: bool,
     #[serde(default, rename = "MaxVolumeId")]
     pub(crate) highest: VolumeId,
+    /// The other members of its Raft group.
+    #[serde(default, rename = "Peers")]
+    peers: Vec<String>,
+}
+
+impl ClusterStatus {
+    /// SeaweedFS refuses an even number of masters, so one member beyond the `declared` ones is not in any `-peers`.
+    fn former_member(&self, asked: &str, declared: &[String]) -> Option<String> {
+        let members = self.peers.iter().map(String::as_str).chain([asked]);
+        let is_declared = |member: &&str| {
+            declared
+                .iter()
+                .any(|it| grpc_address(it).ok() == grpc_address(member).ok())
+        };
+        let (known, others): (Vec<_>, Vec<_>) = members.partition(is_declared);
+        match others[..] {
+            [former] if known.len() == declared.len() && !known.len().is_multiple_of(2) => Some(former.to_owned()),
+            _ => None,
+        }
+    }
 }
 
 /// An HTTP client for the masters' status, with persistent connections.
@@ -60,6 +80,18 @@ impl StatusClient {
             (master.clone(), role)
         };
         join_all(masters.iter().map(query)).await.into_iter().collect()
+    }
+
+    /// A replaced master that still counts towards the majority, according to the first of `masters` that answers.
+    ///
+    /// The entry with which it founded the group is copied from master to master, for as long as one of them runs.
+    pub async fn former_master(&self, masters: &[String]) -> Option<String> {
+        for master in masters {
+            if let Ok(status) = self.status(master).await {
+                return status.former_member(master, masters);
+            }
+        }
+        None
     }
 
     /// The gRPC socket addresses of a master; empty if its name does not resolve in time.
@@ -128,6 +160,23 @@ pub fn option_values(command: &[String], options: &[&str]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_member_beyond_all_declared_masters_is_a_former_one() {
+        let former = |peers: &[&str], declared: &[&str]| {
+            let status: ClusterStatus = serde_json::from_value(serde_json::json!({"Peers": peers})).unwrap();
+            status.former_member("a:1", &Vec::from_iter(declared.iter().map(ToString::to_string)))
+        };
+        let (three, four) = (["b:1.10001", "c:1.10001"], ["b:1.10001", "old:1.10001", "c:1.10001"]);
+        assert_eq!(former(&four, &["a:1", "b:1", "c:1"]).as_deref(), Some("old:1.10001"));
+        assert_eq!(former(&three, &["a:1", "b:1", "c:1"]), None);
+        assert_eq!(
+            former(&three, &["a:1", "b:1"]),
+            None,
+            "the supervisors need not list all"
+        );
+        assert_eq!(former(&three, &["a:1", "b:1", "alias:1"]), None);
+    }
 
     #[test]
     fn masters_are_found_in_every_spelling() {

@@ -8,6 +8,7 @@ from .cluster import BUNDLE, NODES, api, is_ready, kubectl, lab, pods, prepare, 
 MACHINES = ["cp", *NODES]
 SETTINGS = manifests.SMALL | {
     "secrets": "cluster",
+    "sidecar": "classic",
     "redis": manifests.SMALL["redis"] | {"pod": {"resources": {"requests": {"cpu": "300m"}}}},
     "platform": {"pools": {}, "addons": {"coredns": {}}},
 }

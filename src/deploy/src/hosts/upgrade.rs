@@ -11,8 +11,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use futures_util::future::join_all;
 use quorate_api::client::Client;
-use quorate_api::rest::{StatusView, StorageDrainRequest};
+use quorate_api::rest::{ServerRole, StatusView, StorageDrainRequest};
 use quorate_api::restart::CHECK_INTERVAL;
 use quorate_output::api::problem;
 use quorate_output::{Console, Exit, Problem, Progress, timeout};
@@ -54,12 +55,18 @@ pub(crate) async fn run(console: Console, options: &Options<'_>) -> anyhow::Resu
     };
     upgrade.install().await?;
     let (mut restarted, mut retired) = (Vec::new(), BTreeSet::new());
+    let (mut has_former_master, mut has_regrouped) = (false, false);
     loop {
         let status = upgrade.wait(plan::blind_spot).await?;
         upgrade.retire_volume_servers(&status, &mut retired).await;
-        let Some(next) = plan::next(&status, upgrade.units) else {
-            break;
-        };
+        let next = plan::next(&status, upgrade.units);
+        has_former_master |= upgrade.lists_former_master(&status);
+        if has_former_master && !has_regrouped && !next.as_ref().is_some_and(Restart::precedes_seaweedfs) {
+            upgrade.regroup_masters(&status).await?;
+            has_regrouped = true;
+            continue;
+        }
+        let Some(next) = next else { break };
         if restarted.contains(&next) {
             let what = format!("{next} still needs a restart after it was restarted");
             return Err(Problem::new(what, "check whether something else rewrites its files").into());
@@ -110,9 +117,31 @@ impl Upgrade<'_> {
         let obstacle = |status: &StatusView| plan::obstacle(status, self.units, next).filter(|_| !self.options.force);
         let before = self.wait(obstacle).await?;
         self.console.remark(format_args!("restarting {next}"));
-        self.remote(&next.host).restart(&next.unit).await?;
+        self.remote(&next.host).systemctl("restart", &next.unit).await?;
         self.wait(|status| plan::not_back(&before, status, &next.host)).await?;
         Ok(())
+    }
+
+    fn masters(&self) -> &[String] {
+        self.settings.seaweedfs.as_ref().map_or(&[], |it| it.masters())
+    }
+
+    fn lists_former_master(&self, status: &StatusView) -> bool {
+        let declared = self.settings.endpoints(self.masters(), ports::MASTER);
+        !declared.is_empty() && !plan::removed_servers(status, ServerRole::Master, &declared).is_empty()
+    }
+
+    /// Restarts all SeaweedFS masters together. Restarted in turn, they would keep a replaced one as a voter.
+    async fn regroup_masters(&self, before: &StatusView) -> anyhow::Result<()> {
+        self.console
+            .remark("restarting all SeaweedFS masters together, so that they forget the removed one");
+        let remotes = Vec::from_iter(self.masters().iter().map(|host| self.remote(host)));
+        let on_all = |verb| join_all(remotes.iter().map(move |it| it.systemctl(verb, plan::MASTER)));
+        // All are started again even if one could not be stopped.
+        let results = [on_all("stop").await, on_all("restart").await];
+        results.into_iter().flatten().collect::<anyhow::Result<()>>()?;
+        let missing = |now: &StatusView| self.masters().iter().find_map(|host| plan::not_back(before, now, host));
+        self.wait(missing).await.map(drop)
     }
 
     /// Drains the volume servers of removed hosts, so that their copies are replaced now and they are not awaited.
@@ -120,7 +149,7 @@ impl Upgrade<'_> {
         let hosts = self.settings.seaweedfs.iter().flat_map(|it| &it.hosts);
         let declared = hosts.map(|host| self.settings.endpoint(host, ports::VOLUME));
         let declared = Vec::from_iter(declared.chain(retired.iter().cloned()));
-        for server in plan::removed_volume_servers(status, &declared) {
+        for server in plan::removed_servers(status, ServerRole::Volume, &declared) {
             let request = StorageDrainRequest {
                 cluster: None,
                 server: server.to_owned(),

@@ -12,7 +12,7 @@ use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_model::seaweedfs::{Topology, VolumeServer};
 use quorate_planner::seaweedfs::FilerReadError;
-use quorate_seaweedfs::{Client, Error};
+use quorate_seaweedfs::{Client, Error, StatusClient};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
@@ -25,6 +25,9 @@ const POLL_EVERY: Duration = Duration::from_secs(1);
 const TOPOLOGY_EVERY: Duration = Duration::from_millis(500);
 const FILER_EVERY: Duration = Duration::from_secs(2);
 const FILER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A master without a leader does not answer for its status.
+const MASTER_STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) struct Observer<'a> {
     client: &'a Client,
@@ -177,10 +180,11 @@ impl<'a> Observer<'a> {
 
     /// Polls the servers other than volume servers: masters, filers and gateways.
     async fn poll_frontends(&self) -> Infallible {
-        let client = self.client;
+        let (client, http) = (self.client, StatusClient::new(MASTER_STATUS_TIMEOUT).ok());
         loop {
-            let (silent, filers, gateways, scripts, version) = tokio::join!(
+            let (silent, former, filers, gateways, scripts, version) = tokio::join!(
                 client.unresponsive_masters(),
+                async { http.as_ref()?.former_master(self.masters).await },
                 client.probe_filers(),
                 self.gateways(),
                 client.scripts(),
@@ -191,6 +195,7 @@ impl<'a> Observer<'a> {
                     .masters
                     .iter()
                     .map(|master| (master.clone(), !silent.contains(master)))
+                    .chain(former.map(|master| (master, false)))
                     .collect(),
                 filers: filers.ok(),
                 gateways: gateways.ok(),

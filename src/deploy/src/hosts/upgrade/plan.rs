@@ -25,7 +25,7 @@ const ORDER: [(&str, Service, Option<HostedRole>); 8] = [
     ("quorate-seaweedfs-filer", Service::S3, None),
     ("quorate-backup", Service::Backups, None),
 ];
-const MASTER: &str = "quorate-seaweedfs-master";
+pub(super) const MASTER: &str = "quorate-seaweedfs-master";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Restart {
@@ -33,6 +33,12 @@ pub(super) struct Restart {
     pub(super) unit: String,
     #[serde(skip)]
     service: Service,
+}
+
+impl Restart {
+    pub(super) const fn precedes_seaweedfs(&self) -> bool {
+        !matches!(self.service, Service::S3 | Service::Backups)
+    }
 }
 
 impl fmt::Display for Restart {
@@ -103,11 +109,10 @@ pub(super) fn not_back(before: &StatusView, now: &StatusView, name: &str) -> Opt
     missing.map(|it| format!("{} on {name} is not healthy", it.name))
 }
 
-/// The addresses of the volume servers that are down and no longer `declared`.
-pub(super) fn removed_volume_servers<'a>(status: &'a StatusView, declared: &[String]) -> Vec<&'a str> {
+/// The addresses of the SeaweedFS servers with this role that are down and no longer `declared`.
+pub(super) fn removed_servers<'a>(status: &'a StatusView, role: ServerRole, declared: &[String]) -> Vec<&'a str> {
     let members = status.seaweedfs.iter().flat_map(|it| &it.members);
-    let down = members
-        .filter(|it| it.role == ServerRole::Volume && matches!(it.state, NodeStateView::Down | NodeStateView::Silent));
+    let down = members.filter(|it| it.role == role && matches!(it.state, NodeStateView::Down | NodeStateView::Silent));
     let removed = down.filter(|it| !declared.contains(&it.address));
     removed.map(|it| it.address.as_str()).collect()
 }

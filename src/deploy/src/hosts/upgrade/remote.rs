@@ -41,9 +41,9 @@ impl Remote<'_> {
     }
 
     /// `unit` must be one of the generated names.
-    pub(super) async fn restart(&self, unit: &str) -> anyhow::Result<()> {
+    pub(super) async fn systemctl(&self, verb: &'static str, unit: &str) -> anyhow::Result<()> {
         let remedy = format!("see `journalctl -u {unit}` there, and repeat the command");
-        self.run(&format!("systemctl restart {unit}"), &[], &remedy).await
+        self.run(&format!("systemctl {verb} {unit}"), &[], &remedy).await
     }
 
     /// `script` must not contain a single quote.
