@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use quorate_model::mariadb::{AgentReport, Evidence, EvidenceCode, Progress, ServerFacts, ServerState};
+use quorate_model::mariadb::{AgentReport, Evidence, EvidenceCode, Progress, ServerFacts, ServerState, StuckCode};
 use quorate_model::{Cause, NodeId};
 
 use super::draft::Draft;
@@ -48,7 +48,12 @@ pub(crate) fn candidate(view: &ClusterView<'_>, draft: &mut Draft) -> Option<Sus
         ServerState::Down { exit } => Some(exit_fact(exit.as_deref())),
         ServerState::Starting => Some(Fact::ServerRestarted),
         ServerState::Running { .. } if !view.is_registered(report) => Some(Fact::DirectoryReplaced),
-        ServerState::Running { .. } => None,
+        // The restart itself was missed, as during a partition. Only a new epoch helps, whatever failed before.
+        ServerState::Running { .. } => matches!(
+            &report.progress,
+            Progress::Stuck { epoch, why } if *epoch == view.epoch() && why.code == StuckCode::NotPromoted
+        )
+        .then_some(Fact::ServerRestarted),
     };
     if let Some(fact) = proof_of_death {
         return Some(Suspicion::proven(Cause::CandidateLost, candidate, fact, view.now));

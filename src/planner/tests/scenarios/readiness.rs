@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::mariadb::{
-    NodeState, Phase, Progress, ReplicationError, ServerState, StepError, StepErrorKind, StuckReason,
+    NodeState, Phase, Progress, ReplicationError, ServerState, StepError, StepErrorKind, StuckCode, StuckReason,
 };
 use quorate_model::{Cause, Epoch, Finding, Severity};
 use quorate_planner::switchover_precheck;
@@ -342,4 +342,16 @@ fn the_forecast_names_no_node_whose_applier_is_stuck() {
         forecast.successor.is_none() && forecast.note.contains("error 1032"),
         "{forecast:?}"
     );
+}
+
+/// Found by the simulation: every node had failed before, so the candidate was retried in an epoch that it cannot open.
+#[test]
+fn a_candidate_that_restarted_unnoticed_gets_a_new_epoch_without_an_alternative() {
+    let begins = |code| {
+        let mut scene = busy();
+        stuck(&mut scene, "m2", StuckReason::new(code, "stuck"));
+        scene.plan().begins().cloned()
+    };
+    assert_eq!(begins(StuckCode::Other), None);
+    assert_eq!(begins(StuckCode::NotPromoted), Some(Cause::CandidateLost));
 }

@@ -72,12 +72,12 @@ impl Machine {
         }
         let promotion_started = self.promotion_started_in == Some((epoch, up.boot));
         if self.durable.last_primary_epoch >= epoch && !promotion_started {
-            self.stuck_reason = Some(
+            self.stuck_reason = Some(StuckReason::new(
+                StuckCode::NotPromoted,
                 format!(
                     "the server was restarted since it was made primary of epoch {epoch}; that requires a new epoch"
-                )
-                .into(),
-            );
+                ),
+            ));
             return;
         }
         if !promotion_started {

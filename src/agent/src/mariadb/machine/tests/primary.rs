@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use quorate_model::Epoch;
-use quorate_model::mariadb::{Progress, ProxyState, ServerFacts, ServerState, Task};
+use quorate_model::mariadb::{Progress, ProxyState, ServerFacts, ServerState, StuckCode, Task};
 
 use super::rig::{Rig, promote, set};
 use crate::mariadb::machine::{BinlogRecovery, DurableState, Effect, Event, Probe, StepResult};
@@ -116,7 +116,9 @@ fn a_restarted_server_does_not_resume_its_epoch() {
     rig.serve(1, &["m2"]);
     assert!(matches!(rig.report.progress, Progress::Stuck { .. }));
     rig.promote(1);
-    assert!(matches!(&rig.report.progress, Progress::Stuck { why, .. } if why.contains("new epoch")));
+    assert!(
+        matches!(&rig.report.progress, Progress::Stuck { why, .. } if why.contains("new epoch") && why.code == StuckCode::NotPromoted)
+    );
     assert_eq!(rig.proxy.state, ProxyState::Closed);
     rig.promote(2);
     assert!(matches!(rig.report.progress, Progress::Ready { epoch: Epoch(2), .. }));
