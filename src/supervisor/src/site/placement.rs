@@ -57,7 +57,11 @@ fn by_address<'a>(address: &'a str, names: &BTreeMap<&str, BTreeSet<&'a str>>) -
 
 fn state(found: &[Found<'_>]) -> HostState {
     let servers = || found.iter().map(|it| &it.server);
-    let mut data = servers().filter(|it| it.service.engine().is_some()).peekable();
+    // Filers and gateways do not enter maintenance mode with their host.
+    let has_data = |it: &&HostedServer| {
+        it.service.engine().is_some() && !matches!(it.role, HostedRole::Filer | HostedRole::Gateway)
+    };
+    let mut data = servers().filter(has_data).peekable();
     // Routers come and go with their applications.
     let is_fine = |it: &HostedServer| it.state == NodeStateView::Healthy || it.role == HostedRole::Router;
     if !found.iter().any(|it| it.responds) {

@@ -109,7 +109,7 @@ impl Host {
     /// Returns whether the supervisors have accepted the change for every server. Unless `is_lenient`, a refusal is an
     /// error.
     async fn set_mode(&self, host: &HostView, on: bool, is_lenient: bool) -> anyhow::Result<bool> {
-        let servers = host.servers.iter().filter(|it| it.maintenance != on);
+        let servers = plan::servers_to_change(host, on);
         // One agent can run several SeaweedFS roles.
         let nodes = BTreeSet::from_iter(servers.filter_map(|it| Some((it.service.engine()?, &it.cluster, &it.name))));
         let mut all_accepted = true;

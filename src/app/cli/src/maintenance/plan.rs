@@ -47,6 +47,13 @@ pub(super) fn obstacles(status: &StatusView, host: &HostView) -> Vec<String> {
     found
 }
 
+/// The servers that must enter or leave maintenance mode with their host. Filers and gateways do not enter it: they have
+/// no data, so Kubernetes moves them to another host, where the mode would stay on.
+pub(super) fn servers_to_change(host: &HostView, on: bool) -> impl Iterator<Item = &HostedServer> {
+    let changed = host.servers.iter().filter(move |it| it.maintenance != on);
+    changed.filter(move |it| !(on && matches!(it.role, HostedRole::Filer | HostedRole::Gateway)))
+}
+
 /// What would stop with the host of a node that enters maintenance mode.
 pub(super) fn node_warnings(status: &StatusView, reply: &OperationReply, node: &str) -> Vec<String> {
     let members =
@@ -147,4 +154,25 @@ pub(super) fn next_switchover(status: &StatusView) -> Option<(&str, &ServerView,
         let (master, replica) = moves.iter().find(is_relief).or_else(|| moves.iter().find(makes_room))?;
         Some((cluster.name.as_str(), *master, *replica))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn servers_that_can_move_to_another_host_never_enter_maintenance() {
+        let changed = |on: bool| {
+            let servers = ["volume", "filer", "gateway"].map(|role| {
+                json!({"service": "s3", "cluster": "c", "name": role, "role": role, "state": "healthy", "maintenance": !on})
+            });
+            let host = json!({"name": "n1", "state": "healthy", "servers": servers, "forecast": []});
+            let host = serde_json::from_value(host).unwrap();
+            Vec::from_iter(servers_to_change(&host, on).map(|it| it.name.clone()))
+        };
+        assert_eq!(changed(true), ["volume"]);
+        assert_eq!(changed(false), ["volume", "filer", "gateway"]);
+    }
 }

@@ -105,7 +105,7 @@ fn remedy(found: &ServerProblem<'_>) -> String {
         }
         ServerProblem::Gone { grace_s, .. } => format!(
             "restart them with their data. Missing copies are replaced after {grace_s} s or their bucket's grace; a \
-             server that is gone for good is forgotten after an hour"
+             server that is gone for good is forgotten after an hour, or by `quorate storage drain`"
         ),
         ServerProblem::DisksFull(_) => {
             "free space there or enlarge the file system; no copies are made there until then".to_owned()
