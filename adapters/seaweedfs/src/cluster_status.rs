@@ -84,7 +84,7 @@ impl StatusClient {
 
     /// A replaced master that still counts towards the majority, according to the first of `masters` that answers.
     ///
-    /// The entry with which it founded the group is copied from master to master, for as long as one of them runs.
+    /// A master that starts with new `-peers` replays the log entry with which the former one founded the group.
     pub async fn former_master(&self, masters: &[String]) -> Option<String> {
         for master in masters {
             if let Ok(status) = self.status(master).await {

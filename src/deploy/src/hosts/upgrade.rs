@@ -27,6 +27,8 @@ use crate::site::hosts_yaml::{self, Settings, ports};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A state must be seen this often in a row, because the status lags behind a change.
 const SETTLED: usize = 6;
+/// A SeaweedFS master removes a former peer only at its second start with the new `-peers`.
+const REGROUPINGS_MAX: usize = 2;
 
 /// The options of `quorate upgrade` that apply to hosts.
 pub(crate) struct Options<'a> {
@@ -55,23 +57,32 @@ pub(crate) async fn run(console: Console, options: &Options<'_>) -> anyhow::Resu
     };
     upgrade.install().await?;
     let (mut restarted, mut retired) = (Vec::new(), BTreeSet::new());
-    let (mut has_former_master, mut has_regrouped) = (false, false);
+    let (mut had_former_master, mut regroupings) = (false, 0);
     loop {
-        let status = upgrade.wait(plan::blind_spot).await?;
+        let must_regroup = |status: &StatusView| {
+            let is_due = !plan::next(status, upgrade.units).is_some_and(|it| it.precedes_seaweedfs());
+            is_due && regroupings < REGROUPINGS_MAX && (had_former_master || upgrade.lists_former_master(status))
+        };
+        let obstacle = |status: &StatusView| {
+            let next = plan::next(status, upgrade.units).filter(|_| !options.force && !must_regroup(status));
+            plan::blind_spot(status).or_else(|| plan::obstacle(status, upgrade.units, &next?))
+        };
+        let status = upgrade.wait(obstacle).await?;
         upgrade.retire_volume_servers(&status, &mut retired).await;
-        let next = plan::next(&status, upgrade.units);
-        has_former_master |= upgrade.lists_former_master(&status);
-        if has_former_master && !has_regrouped && !next.as_ref().is_some_and(Restart::precedes_seaweedfs) {
+        if must_regroup(&status) {
             upgrade.regroup_masters(&status).await?;
-            has_regrouped = true;
+            (had_former_master, regroupings) = (false, regroupings + 1);
             continue;
         }
-        let Some(next) = next else { break };
+        had_former_master |= upgrade.lists_former_master(&status);
+        let Some(next) = plan::next(&status, upgrade.units) else {
+            break;
+        };
         if restarted.contains(&next) {
             let what = format!("{next} still needs a restart after it was restarted");
             return Err(Problem::new(what, "check whether something else rewrites its files").into());
         }
-        upgrade.restart(&next).await?;
+        upgrade.restart(&status, &next).await?;
         restarted.push(next);
     }
     if console.json {
@@ -113,12 +124,10 @@ impl Upgrade<'_> {
         Ok(())
     }
 
-    async fn restart(&self, next: &Restart) -> anyhow::Result<()> {
-        let obstacle = |status: &StatusView| plan::obstacle(status, self.units, next).filter(|_| !self.options.force);
-        let before = self.wait(obstacle).await?;
+    async fn restart(&self, before: &StatusView, next: &Restart) -> anyhow::Result<()> {
         self.console.remark(format_args!("restarting {next}"));
         self.remote(&next.host).systemctl("restart", &next.unit).await?;
-        self.wait(|status| plan::not_back(&before, status, &next.host)).await?;
+        self.wait(|status| plan::not_back(before, status, &next.host)).await?;
         Ok(())
     }
 
@@ -131,7 +140,7 @@ impl Upgrade<'_> {
         !declared.is_empty() && !plan::removed_servers(status, ServerRole::Master, &declared).is_empty()
     }
 
-    /// Restarts all SeaweedFS masters together. Restarted in turn, they would keep a replaced one as a voter.
+    /// Restarts all SeaweedFS masters together. While a replaced one is a voter, each single restart would cost an election.
     async fn regroup_masters(&self, before: &StatusView) -> anyhow::Result<()> {
         self.console
             .remark("restarting all SeaweedFS masters together, so that they forget the removed one");
