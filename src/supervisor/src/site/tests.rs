@@ -200,11 +200,11 @@ fn without_a_quorum_only_the_hosts_that_need_a_failover_cannot_be_lost() {
 #[test]
 fn a_host_whose_redis_answers_with_an_error_is_not_down() {
     let state = |field: &str| {
-        let status = described(with(without(healthy(), "db1"), field, json!("stuck")));
-        status.site.unwrap().host("db1").unwrap().state
+        let status = described(with(without(healthy(), "db2"), field, json!("stuck")));
+        status.site.unwrap().host("db2").unwrap().state
     };
-    assert_eq!(state("/redis/0/members/0/state"), HostState::Degraded);
-    assert_eq!(state("/seaweedfs/0/members/3/state"), HostState::Down);
+    assert_eq!(state("/redis/0/members/1/state"), HostState::Degraded);
+    assert_eq!(state("/seaweedfs/0/members/4/state"), HostState::Down);
 }
 
 #[test]

@@ -123,6 +123,8 @@ impl Group {
     }
 
     pub(crate) fn start_one(&mut self, id: &str) {
+        // The program does this before it starts any role.
+        let _already_installed = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let stop = CancellationToken::new();
         let config = self.configs[id].clone();
         self.stops.insert(id.to_owned(), stop.clone());

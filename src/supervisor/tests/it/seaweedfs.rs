@@ -332,8 +332,20 @@ fn a_slow_update_is_replaced_when_a_server_is_lost() {
     assert_eq!(it.cluster.filer.rule("wide").unwrap().copies(), 3);
     let refusal = it
         .controller
-        .request(&it.quorum.context(), &job(Goal::Drain("d".to_owned())));
+        .request(&it.quorum.context(), &job(Goal::Drain("unknown".to_owned())));
     assert!(matches!(refusal, Err(Denied::PreconditionFailed { .. })));
+}
+
+#[test]
+fn a_drain_retires_a_volume_server_that_is_gone() {
+    let mut it = automatic();
+    it.run(1);
+    it.cluster.topology.servers.remove("d");
+    it.run(3);
+    assert!(it.finds("servers.gone"));
+    it.request(&job(Goal::Drain("d".to_owned())));
+    it.run(3);
+    assert!(!it.finds("servers.gone"));
 }
 
 #[test]
