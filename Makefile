@@ -46,7 +46,7 @@ CHAOS = $(CARGO) run --locked --release --package quorate-chaos --bin chaos -- -
 ON_HOSTS = $(or $(FAULTS),$(if $(ONLY)$(ARGS),,all))
 IGNORED_LAB_TESTS = QUORATE_LAB_RAFT_PROFILE=tolerant $(CARGO) test --locked --workspace --no-fail-fast --test lab --test backup --test platform -- --ignored
 
-.PHONY: help setup demo demo-platform check debian13 test test-upgrade test-valkey test-seaweedfs test-kubernetes soak audit bundle verify bench bench-router bench-redis bench-s3 bench-inference bench-backup bench-sizes chaos compat compat-redis fuzz fix clean
+.PHONY: help setup demo demo-platform check debian13 test test-upgrade test-redis72 test-valkey test-seaweedfs test-kubernetes soak audit bundle verify bench bench-router bench-redis bench-s3 bench-inference bench-backup bench-sizes chaos compat compat-redis fuzz fix clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -90,11 +90,13 @@ test-upgrade: ## Upgrade all three engines from the last release under load, and
 	@$(CARGO) build --locked $(AS_TESTED)
 	@QUORATE_NEXT="$(CARGO_TARGET_DIR)/quorate-next" $(IGNORED_LAB_TESTS) versions::
 
+test-redis72: ## The Redis tests on Redis 7.2, which new Kubernetes sites get (ONLY=frozen)
 test-valkey: ## The Redis tests on Valkey 9.1 (ONLY=frozen)
+test-redis72 test-valkey: test-%:
 	@scripts/setup.sh --dev
-	@scripts/setup.sh --valkey
+	@scripts/setup.sh --$*
 	@$(CARGO) build --locked $(AS_TESTED)
-	@PATH="$(HOME)/.cache/quorate-valkey/bin:$$PATH" $(CARGO) test --locked --workspace --no-fail-fast --test redis --test healing -- $(ONLY)
+	@PATH="$(HOME)/.cache/quorate-$(patsubst %72,%,$*)/bin:$$PATH" $(CARGO) test --locked --workspace --no-fail-fast --test redis --test healing -- $(ONLY)
 
 # As in 4.18, the tests delete buckets with their objects, and expect an emptied prefix to go within a minute.
 test-seaweedfs: export ALLOWDELETEBUCKETNOTEMPTY = true
@@ -110,11 +112,11 @@ verify: ## Everything, optimised, with fresh seeds; skips what passed on this tr
 	@scripts/setup.sh --dev
 	@$(CARGO) xtask verify $(SELECT)
 
-test-kubernetes: ## Install the bundle on a real three-node Kubernetes on this machine and take machines away (SUITES="tier engines gitops adopt restore platform migration chores scheduling" ONLY=drain KEEP=1); needs root
+test-kubernetes: ## Install the bundle on a real three-node Kubernetes on this machine and take machines away (SUITES="tier engines gitops adopt restore platform migration chores secrets scheduling" ONLY=drain KEEP=1); needs root
 	@CARGO="$(CARGO)" chaos-tests/kubernetes/test.sh $(SUITES)
 
 soak: ## `make verify` and the runs that take hours: other server versions, compatibility suites, random faults, fuzzing
-	@OUTAGE_S=4000 $(MAKE) --keep-going verify test-valkey test-seaweedfs debian13 compat compat-redis chaos fuzz ROUNDS=$(ROUNDS) SEED=$(or $(SEED),$$RANDOM); \
+	@OUTAGE_S=4000 $(MAKE) --keep-going verify test-redis72 test-valkey test-seaweedfs debian13 compat compat-redis chaos fuzz ROUNDS=$(ROUNDS) SEED=$(or $(SEED),$$RANDOM); \
 		status=$$?; $(MAKE) bench-redis ARGS="--only stalls" || status=$$?; \
 		$(MAKE) bench-s3 ARGS="--only elections --only triton" || status=$$?; exit $$status
 

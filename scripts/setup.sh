@@ -7,6 +7,7 @@
 #                             router is tested with; cargo-nextest, cargo-deny and the script linters (install-tools.sh)
 #   scripts/setup.sh --triton for `quorate lab up --triton` as well: SeaweedFS, and Triton for CPUs (--dev includes both)
 #   scripts/setup.sh --bench  for the benchmarks as well: sysbench, h2load, HAProxy, nginx, nutcracker, Envoy
+#   scripts/setup.sh --redis72 for `make test-redis72` as well: Redis 7.2
 #   scripts/setup.sh --valkey for `make test-valkey` as well: Valkey
 #   scripts/setup.sh --compat for `make compat` as well: MariaDB's own regression suite
 #   scripts/setup.sh --compat-redis  for `make compat-redis` as well: Tcl, and Redis's own test suite
@@ -232,6 +233,11 @@ redis_from_conda() {
   say "to use this Redis outside make, put $TOOLS first on your PATH"
 }
 
+redis72() {
+  local folder="$HOME/.cache/quorate-redis"
+  [ -x "$folder/bin/redis-server" ] || from_conda "$folder" 'redis-server=7.2' "See https://mamba.readthedocs.io."
+}
+
 # Debian 12 has none. Its folder has links with Redis's names, so that a PATH that begins with it means Valkey.
 valkey() {
   local folder="$HOME/.cache/quorate-valkey"
@@ -323,6 +329,7 @@ main() {
   [ "${1:-}" != --triton ] || { seaweedfs; triton; }
   [ "${1:-}" != --bench ] || envoy
   [ "${1:-}" != --compat-redis ] || redis_suite
+  [ "${1:-}" != --redis72 ] || redis72
   [ "${1:-}" != --valkey ] || valkey
   [ "${1:-}" != --kubernetes ] || { seaweedfs; kubernetes; }
   [ "${1:-}" != --kubernetes-site ] || kubernetes_site
