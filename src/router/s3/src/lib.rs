@@ -313,10 +313,15 @@ impl S3 {
             let listed = Box::pin(self.read(hedged_request, query.as_deref())).await;
             return listed.unwrap_or_else(|outcome| self.respond(&request_info, outcome));
         }
-        let is_form = self.refuse_sse && sse::is_form(&request_info);
-        let Ok(body) = peek::Peeked::read(body, if is_form { sse::FORM_FIELDS_BYTES } else { 0 }).await else {
+        let inspected = match () {
+            () if keys::deletes_list(&request_info) => keys::LIST_BYTES_MAX,
+            () if self.refuse_sse && sse::is_form(&request_info) => sse::FORM_FIELDS_BYTES,
+            () => 0,
+        };
+        let Ok(body) = peek::Peeked::read(body, inspected).await else {
             return truncated();
         };
+        let may_leave_bucket = keys::may_leave_bucket(&request_info, &body.start);
         let is_refused = self.refuse_sse && (sse::is_requested(&request_info) || sse::is_in_form(&body.start));
         let upload = match request_info.kind {
             Kind::Read | Kind::HeadBucket => None,
@@ -339,6 +344,13 @@ impl S3 {
             return error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", sse::REFUSAL);
         }
         if !self.allow_unsafe_requests {
+            if may_leave_bucket {
+                return error(
+                    StatusCode::NOT_IMPLEMENTED,
+                    "NotImplemented",
+                    keys::LEAVES_BUCKET_MESSAGE,
+                );
+            }
             let body = upload.as_ref().and_then(Upload::in_memory).map(AsRef::as_ref);
             let checks = self.refusal(&request_info, body);
             if let Some(refusal) = self.gateways.faults().watch_checks(&request_info, checks).await {
