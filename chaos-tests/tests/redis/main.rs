@@ -15,6 +15,7 @@
 //!   failover   the same while masters are killed and frozen
 //!   healing    several failures at once, restarts, and damaged files
 //!   sessions   a refused SELECT, a lost subscription (no lab)
+//!   keyless    scripts that declare no keys (no lab)
 //!   cache      locks, invalidation and TTLs on the cache port (no lab)
 //!   buffers    stalls and memory limits (no lab)
 //!   durability replicated writes (no lab)
@@ -33,6 +34,7 @@ mod durability;
 mod failover;
 mod garbage;
 mod healing;
+mod keyless;
 mod libraries;
 mod live;
 mod load;
@@ -76,6 +78,7 @@ fn main() -> ExitCode {
         ],
         alone: &[
             sessions::CASES,
+            keyless::CASES,
             cache::CASES,
             buffers::CASES,
             pacing::CASES,

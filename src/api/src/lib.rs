@@ -41,6 +41,7 @@ pub mod records;
 pub mod redis;
 pub mod rest;
 pub mod restart;
+pub mod rotation;
 pub mod s3;
 pub mod tls;
 pub mod uplink;

@@ -73,7 +73,8 @@ pub use seaweedfs::{
 pub use server::{EngineView, NodeStateView, ServerRole, ServerView, VitalsView};
 pub use severity::SeverityView;
 pub use site::{
-    HostState, HostView, HostedRole, HostedServer, Outcome, PendingRestart, Service, ServiceForecast, SiteView,
+    HostState, HostView, HostedRole, HostedServer, Outcome, PendingRestart, RotationView, Service, ServiceForecast,
+    SiteView,
 };
 pub use status::{ClusterQuery, StatusView};
 pub use token::{AccessRole, CallerView, TokenError, TokenRecord, Tokens, token_hash};

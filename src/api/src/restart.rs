@@ -1,9 +1,10 @@
-//! Whether a process must be restarted to apply what is installed on its host.
+//! Whether a process runs with what is installed on its host, or must be restarted or reconfigured.
 //!
 //! A process tells the supervisors on all its links. They keep it in memory, for `status` and `quorate upgrade`.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fs, io, thread};
 
@@ -12,6 +13,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
 use crate::link::ToSupervisor;
+use crate::rotation::{self, Rotation};
 
 /// How often the files are read.
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -32,59 +34,97 @@ pub struct Report {
     pub pending: bool,
     /// Its systemd unit, if it knows it.
     pub unit: Option<String>,
+    /// The rotations that are installed with its secrets.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rotations: Vec<Rotation>,
+    /// Whether it is a router that has passed a Redis script without keys to one master unchecked.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unguarded_scripts: bool,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct State {
+    causes: BTreeSet<Cause>,
+    rotations: Vec<Rotation>,
+    unguarded_scripts: bool,
 }
 
 /// A process's need for a restart. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct Restart {
     unit: Option<String>,
-    causes: watch::Sender<BTreeSet<Cause>>,
+    state: watch::Sender<State>,
+    rotations_file: Arc<OnceLock<PathBuf>>,
 }
 
 /// The reports for one connection to a supervisor.
 #[derive(Debug)]
 pub struct Reports {
     restart: Restart,
-    causes: watch::Receiver<BTreeSet<Cause>>,
+    state: watch::Receiver<State>,
 }
 
 impl Restart {
     /// No restart is pending yet.
     #[must_use]
     pub fn new(unit: Option<String>) -> Self {
-        let causes = watch::Sender::default();
-        Self { unit, causes }
+        Self {
+            unit,
+            ..Self::default()
+        }
     }
 
     /// Records whether a cause applies.
     pub fn set(&self, cause: Cause, applies: bool) {
-        self.causes.send_if_modified(|causes| {
+        self.state.send_if_modified(|state| {
             if applies {
-                causes.insert(cause)
+                state.causes.insert(cause)
             } else {
-                causes.remove(&cause)
+                state.causes.remove(&cause)
             }
         });
+    }
+
+    /// Sets [`Report::unguarded_scripts`].
+    pub fn set_unguarded_scripts(&self, applies: bool) {
+        self.state
+            .send_if_modified(|state| std::mem::replace(&mut state.unguarded_scripts, applies) != applies);
+    }
+
+    /// Reports the rotations in the directory of the certificate `ca`. [`Self::watch`] keeps them current.
+    pub fn follow_rotations(&self, ca: &Path) {
+        self.rotations_file.get_or_init(|| ca.with_file_name(rotation::FILE));
+        self.read_rotations();
+    }
+
+    fn read_rotations(&self) {
+        let read = self.rotations_file.get().map(|path| rotation::read(path));
+        let read = read.unwrap_or_default();
+        self.state
+            .send_if_modified(|state| std::mem::replace(&mut state.rotations, read) != state.rotations);
     }
 
     /// The present state.
     #[must_use]
     pub fn report(&self) -> Report {
+        let state = self.state.borrow();
         Report {
-            pending: !self.causes.borrow().is_empty(),
+            pending: !state.causes.is_empty(),
             unit: self.unit.clone(),
+            rotations: state.rotations.clone(),
+            unguarded_scripts: state.unguarded_scripts,
         }
     }
 
     /// A supervisor assumes that a new connection has nothing pending, so a report is due at once only otherwise.
     #[must_use]
     pub fn reports(&self) -> Reports {
-        let mut causes = self.causes.subscribe();
-        if !causes.borrow().is_empty() {
-            causes.mark_changed();
+        let mut state = self.state.subscribe();
+        if *state.borrow() != State::default() {
+            state.mark_changed();
         }
         let restart = self.clone();
-        Reports { restart, causes }
+        Reports { restart, state }
     }
 
     /// Reads `files` now, and compares them from then on. It uses a thread, so that a hung disk delays nothing else.
@@ -97,6 +137,7 @@ impl Restart {
             loop {
                 thread::sleep(CHECK_INTERVAL);
                 restart.set(Cause::Files, is_program_replaced() || digests(&files) != at_start);
+                restart.read_rotations();
             }
         };
         thread::Builder::new().name("restart".into()).spawn(compare).map(drop)
@@ -106,7 +147,7 @@ impl Restart {
 impl Reports {
     /// The next frame. It is safe to cancel.
     pub async fn next(&mut self) -> ToSupervisor {
-        let _holds_a_sender = self.causes.changed().await;
+        let _holds_a_sender = self.state.changed().await;
         ToSupervisor::Restart(self.restart.report())
     }
 }

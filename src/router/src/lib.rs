@@ -27,8 +27,9 @@ pub use self::inference::route_inference;
 pub use self::run::Router;
 pub use quorate_router_core::Error;
 pub use quorate_router_core::config::{
-    CausalLevel, ClientTls, Config, Durability, InferenceServer, InferenceSide, Limits, Listen, OneOrMany, Pooling,
-    ProxyProtocol, ReadPrimary, Reads, RedisSide, ReplicaReads, S3Cache, S3Side, S3Verify, ServerSide, ServiceAccount,
+    CausalLevel, ClientTls, Config, Durability, InferenceServer, InferenceSide, KeylessScripts, Limits, Listen,
+    OneOrMany, Pooling, ProxyProtocol, ReadPrimary, Reads, RedisSide, ReplicaReads, S3Cache, S3Side, S3Verify,
+    ServerSide, ServiceAccount,
 };
 pub use quorate_router_core::machine;
 pub use quorate_router_redis::durability::rule as durability;

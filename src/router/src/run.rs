@@ -192,7 +192,7 @@ impl Router {
                 components.start_monitor();
                 components.start_mysql(files, sockets.mysql.into_iter());
             }
-            components.start_redis(redis, sockets.redis);
+            components.start_redis(redis, sockets.redis, restart.clone());
             components.start_s3(sockets.s3);
             components.start_inference(sockets.inference);
             components.start_reload(changes, restart);

@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_api::link::{Hello, Peer};
-use quorate_api::rest::{BackupStatus, PendingRestart, RedisStatus, RouterStatus, StatusView, SupervisorStatus};
+use quorate_api::rest::{
+    BackupStatus, PendingRestart, RedisStatus, RotationView, RouterStatus, StatusView, SupervisorStatus,
+};
 use quorate_api::{BuildInfo, HostName, ProcessInfo, restart};
 use quorate_model::redis::NodeId;
 
@@ -165,6 +167,32 @@ impl Components {
         }));
         pending.sort();
         pending
+    }
+
+    /// The rotations that this supervisor has, each with the linked peers that are behind.
+    pub(crate) fn rotations(&self) -> Vec<RotationView> {
+        let peers = self.peers();
+        let rotations = self.own.restart.report().rotations.into_iter().map(|rotation| {
+            let outdated = peers.linked.iter().filter(|(component, entry)| {
+                let installed = entry.restart.as_ref().map_or(&[][..], |it| &it.rotations);
+                match component {
+                    Component::Router { .. } => rotation.is_awaiting_router(installed),
+                    Component::Supervisor { .. } => !installed.contains(&rotation),
+                    _ => false,
+                }
+            });
+            let outdated = outdated.map(|(component, _)| component.id().to_owned()).collect();
+            RotationView { rotation, outdated }
+        });
+        rotations.collect()
+    }
+
+    /// The routers that have passed a Redis script without keys to one master unchecked.
+    pub(crate) fn routers_with_unguarded_scripts(&self) -> Vec<String> {
+        let peers = self.peers();
+        let linked = peers.linked.iter();
+        let found = linked.filter(|(_, it)| it.restart.as_ref().is_some_and(|it| it.unguarded_scripts));
+        found.map(|(component, _)| component.id().to_owned()).collect()
     }
 
     /// The machine that a component runs on, or last ran on.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{EngineView, FindingView, NodeStateView};
+use crate::rotation::Rotation;
 
 /// The tier, machine by machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -25,6 +26,19 @@ pub struct SiteView {
     /// The processes that run with an outdated configuration or program.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pending_restarts: Vec<PendingRestart>,
+    /// The unfinished rotations of secrets.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rotations: Vec<RotationView>,
+}
+
+/// An unfinished rotation of a secret.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RotationView {
+    /// The rotation, as the answering supervisor has it.
+    #[serde(flatten)]
+    pub rotation: Rotation,
+    /// The routers that still log in with the old value, and the supervisors that are at another stage.
+    pub outdated: Vec<String>,
 }
 
 /// A process that must be restarted to apply what is installed on its host.

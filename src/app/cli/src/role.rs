@@ -62,7 +62,11 @@ pub(super) fn supervise(console: Console, options: &LinkedRoleOptions, build: Bu
         &options.role,
         "supervisor",
         CONTROL_THREADS,
-        |config, shutdown| quorate_supervisor::run_as(config, options.process(build, None), shutdown),
+        |config: quorate_supervisor::Config, shutdown| {
+            let process = options.process(build, None);
+            process.restart.follow_rotations(&config.tls.ca);
+            quorate_supervisor::run_as(config, process, shutdown)
+        },
     )
 }
 

@@ -58,6 +58,7 @@ async fn run(
     process: ProcessInfo,
     shutdown: CancellationToken,
 ) -> Result<(), Error> {
+    process.restart.follow_rotations(&config.tls.ca);
     // Before enrolment, which dials the supervisors. Routers may share a directory, but not a state file.
     quorate_dns::persist(config.state_file.with_added_extension(quorate_dns::CACHE_FILE));
     quorate_dns::prefetch(config.redis.iter().flat_map(|redis| &redis.nodes));

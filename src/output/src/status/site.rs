@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use quorate_api::rest::{
     FindingView, HostState, HostView, HostedRole, NodeStateView, Outcome, Service, SeverityView, SiteView, StatusView,
 };
+use quorate_api::rotation::RotationStage;
 
 use super::{print_alarms, state};
 use crate::{Page, Tone};
@@ -42,6 +43,30 @@ pub(super) fn print_hosts(page: &mut Page, site: &SiteView) {
         let names = Vec::from_iter(names.map(|it| it.trim_end_matches(".service"))).join(", ");
         let host = of_host[0].host.as_ref().map(|host| format!(" on {host}"));
         page.line(format_args!("restart pending{}: {names}", host.unwrap_or_default()));
+    }
+    rotations(page, site);
+}
+
+fn rotations(page: &mut Page, site: &SiteView) {
+    for (stage, advice) in [
+        (
+            RotationStage::Preparing,
+            "the new value does not work everywhere yet; wait for `quorate secrets rotate`, or repeat it",
+        ),
+        (
+            RotationStage::Switching,
+            "the old value still works; end it with `quorate secrets rotate --finish`",
+        ),
+        (
+            RotationStage::Revoking,
+            "some servers may still accept the old value; wait for `quorate secrets rotate --finish`, or repeat it",
+        ),
+    ] {
+        let found = Vec::from_iter(site.rotations.iter().filter(|it| it.rotation.stage == stage));
+        if !found.is_empty() {
+            let names = Vec::from_iter(found.iter().map(|it| it.rotation.name.as_str())).join(", ");
+            page.line(format_args!("unfinished rotation of {names}: {advice}"));
+        }
     }
 }
 

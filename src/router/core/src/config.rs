@@ -30,7 +30,7 @@ pub use self::access::{ClientTls, ProxyProtocol, ServerSide, ServiceAccount};
 pub use self::fleet::{CausalLevel, Pooling, ReadPrimary, Reads};
 pub use self::inference::{InferenceServer, InferenceSide};
 pub use self::list::OneOrMany;
-pub use self::redis::{Durability, RedisSide, ReplicaReads};
+pub use self::redis::{Durability, KeylessScripts, RedisSide, ReplicaReads};
 pub use self::s3::{S3Cache, S3Side, S3Verify};
 
 /// The current settings. A reload replaces them as a whole, so load them at each use.

@@ -48,7 +48,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use quorate_api::clock::Clock;
 use quorate_model::redis::PublishedMaps;
 use quorate_router_core::client_tls::ClientTls;
-use quorate_router_core::config::{LiveRedisConfig, RedisSide};
+use quorate_router_core::config::{KeylessScripts, LiveRedisConfig, RedisSide};
 use quorate_router_core::listener::ConnectionGuard;
 use quorate_router_core::outcomes::Recorder;
 use quorate_router_core::{Config, Error};
@@ -144,6 +144,12 @@ impl Redis {
             stopping: stopping.clone(),
             stopped: stopped.clone(),
         })
+    }
+
+    /// Whether a script without keys has run on one master unchecked, and the setting still allows that.
+    pub fn has_unguarded_scripts(&self) -> bool {
+        let context = self.pools.context();
+        context.scripts.has_run_unguarded() && context.cluster.config.load().keyless_scripts == KeylessScripts::Allow
     }
 
     /// Serves one client until it leaves.

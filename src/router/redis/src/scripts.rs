@@ -4,6 +4,7 @@
 //! with `NOSCRIPT` is therefore retried as `EVAL`.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
@@ -19,9 +20,21 @@ const BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Scripts by their digest in lower case.
 #[derive(Debug, Default)]
-pub(crate) struct Scripts(Mutex<BTreeMap<Vec<u8>, Bytes>>);
+pub(crate) struct Scripts {
+    texts: Mutex<BTreeMap<Vec<u8>, Bytes>>,
+    has_run_unguarded: AtomicBool,
+}
 
 impl Scripts {
+    /// Records that a script without keys was forwarded unchecked.
+    pub(crate) fn note_unguarded(&self) {
+        self.has_run_unguarded.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_run_unguarded(&self) -> bool {
+        self.has_run_unguarded.load(Ordering::Relaxed)
+    }
+
     /// Keeps the script of a `SCRIPT LOAD`, unless there are too many.
     pub(crate) fn keep(&self, script: &[u8]) {
         self.keep_within(script, SCRIPTS_MAX, BYTES_MAX);
@@ -39,7 +52,7 @@ impl Scripts {
 
     fn keep_within(&self, script: &[u8], scripts_max: usize, bytes_max: usize) {
         let digest = format!("{:x}", Sha1::digest(script)).into_bytes();
-        let mut scripts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut scripts = self.texts.lock().unwrap_or_else(PoisonError::into_inner);
         if scripts.len() < scripts_max
             && !scripts.contains_key(&digest)
             && scripts.values().map(Bytes::len).sum::<usize>() + script.len() <= bytes_max
@@ -50,7 +63,7 @@ impl Scripts {
 
     /// Forgets all of them, as the servers do at `SCRIPT FLUSH`.
     pub(crate) fn flush(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.texts.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
     /// Rewrites an `EVALSHA` as an `EVAL`. `None` for another command or an unknown script.
@@ -63,7 +76,7 @@ impl Scripts {
         };
         let digest = request.get(1)?.to_ascii_lowercase();
         let script = self
-            .0
+            .texts
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .get(&digest)?

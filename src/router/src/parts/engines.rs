@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use quorate_api::rest::EngineView;
+use quorate_api::restart::{CHECK_INTERVAL, Restart};
 use quorate_router_core::config::{LiveRedisConfig, S3Side};
 use quorate_router_core::connection_limit::ConnectionLimit;
 use quorate_router_inference::Protocol;
@@ -18,13 +19,21 @@ use crate::sockets::RedisSockets;
 
 impl Components {
     /// Serves every entry of `redis`. `limits.max_connections` counts their clients together.
-    pub(crate) fn start_redis(&self, files: Vec<Files>, sockets: Vec<RedisSockets>) {
+    pub(crate) fn start_redis(&self, files: Vec<Files>, sockets: Vec<RedisSockets>, restart: Restart) {
         let addresses = Vec::from_iter(self.config.load().redis.iter().map(|section| section.listen));
         let metrics = self.metrics.per_listener(&addresses, RedisMetrics::register);
         let connection_limit = Arc::default();
+        let mut served = Vec::new();
         for (((section, files), sockets), metrics) in self.redis.iter().zip(files).zip(sockets).zip(metrics) {
-            self.serve_redis(section, files, sockets, metrics, &connection_limit);
+            served.push(self.serve_redis(section, files, sockets, metrics, &connection_limit));
         }
+        let reporting = async move {
+            while !served.is_empty() {
+                tokio::time::sleep(CHECK_INTERVAL).await;
+                restart.set_unguarded_scripts(served.iter().any(|it| it.has_unguarded_scripts()));
+            }
+        };
+        self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(reporting));
     }
 
     /// Serves every entry of `s3`. `limits.max_connections` counts their clients together.
@@ -58,7 +67,7 @@ impl Components {
         sockets: RedisSockets,
         metrics: Arc<RedisMetrics>,
         connection_limit: &Arc<ConnectionLimit>,
-    ) {
+    ) -> Arc<Redis> {
         let redis = Redis::start(
             section.clone(),
             files,
@@ -78,6 +87,7 @@ impl Components {
             self.tasks
                 .spawn(listener.run(self.clients.clone(), self.accepting.clone(), serve));
         }
+        redis
     }
 
     fn serve_s3(

@@ -74,6 +74,7 @@ pub(super) async fn add_site(api: &Api, status: &mut StatusView) -> Result<(), A
     site::add(status, hosts, &outlooks.await?);
     if let Some(site) = &mut status.site {
         site.pending_restarts = api.components.pending_restarts();
+        site.rotations = api.components.rotations();
     }
     if let Some((overview, notice)) = status.overview.as_mut().zip(clock_notices(api).first()) {
         overview.summary = format!("{}; {}", overview.summary, notice.problem);
@@ -83,6 +84,25 @@ pub(super) async fn add_site(api: &Api, status: &mut StatusView) -> Result<(), A
 
 pub(super) fn network_warnings(api: &Api) -> Vec<FindingView> {
     api.engines.network.findings(&api.components, Clock.now())
+}
+
+pub(super) fn script_notices(api: &Api) -> Vec<FindingView> {
+    let routers = api.components.routers_with_unguarded_scripts();
+    let finding = routers.split_first().map(|(first, others)| FindingView {
+        code: quorate_model::FindingCode::RouterScripts,
+        severity: quorate_api::rest::SeverityView::Notice,
+        problem: match others.len() {
+            0 => format!("a client of router {first} has run a Redis script that declares no keys"),
+            count => format!("clients of router {first} and {count} more have run Redis scripts that declare no keys"),
+        },
+        lost_guarantee:
+            "data: such a script sees only one master's keys, so it can report success after doing part of its work"
+                .to_owned(),
+        remedy: "set `keyless_scripts: guard` in the section `redis`, which refuses those that use keys \
+                 (docs/redis-router.md#scripts-without-keys)"
+            .to_owned(),
+    });
+    Vec::from_iter(finding)
 }
 
 pub(super) fn clock_notices(api: &Api) -> Vec<FindingView> {

@@ -13,7 +13,7 @@ use quorate_api::rest::{
 };
 
 use super::api::Api;
-use super::assemble::{self, clock_notices, network_warnings};
+use super::assemble::{self, clock_notices, network_warnings, script_notices};
 use super::auth::Viewer;
 use super::cluster_ref::ClusterRef;
 use super::error::ApiError;
@@ -143,7 +143,7 @@ pub(super) async fn doctor(
     let clusters = api.scope(&caller, query.cluster.as_deref())?;
     let engines = EngineClusters::read(&api.engines, &api.components, &clusters);
     let group = api.group();
-    let of_hosts = [network_warnings(&api), clock_notices(&api)].concat();
+    let of_hosts = [network_warnings(&api), clock_notices(&api), script_notices(&api)].concat();
     let doctor = api.inspect_all(move |controllers, now| {
         let mut doctor = views::doctor(controllers, now, &group, &clusters);
         views::add_undeclared(

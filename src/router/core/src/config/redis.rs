@@ -69,6 +69,27 @@ pub struct RedisSide {
     /// Which clients of `cache` read from replicas.
     #[serde(default, skip_serializing_if = "ReplicaReads::is_default")]
     pub cache_replica_reads: ReplicaReads,
+    /// What happens to a script that declares no keys.
+    #[serde(default, skip_serializing_if = "KeylessScripts::is_default")]
+    pub keyless_scripts: KeylessScripts,
+}
+
+/// What happens to a script or function that declares no keys. It runs on one master, which has only part of the keys.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum KeylessScripts {
+    /// It may use that master's keys.
+    #[default]
+    Allow,
+    /// It fails as soon as it tries to read or write a key.
+    Guard,
+}
+
+impl KeylessScripts {
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// When a write is acknowledged.
@@ -147,6 +168,7 @@ impl RedisSide {
             total_buffer_mib: None,
             replica_reads: ReplicaReads::OptIn,
             cache_replica_reads: ReplicaReads::OptIn,
+            keyless_scripts: KeylessScripts::Allow,
         }
     }
 

@@ -17,6 +17,7 @@ mod dedicated_connection;
 mod eviction;
 mod feed;
 mod in_flight;
+mod keyless;
 mod local;
 mod replica_reads;
 mod replicated;

@@ -11,6 +11,7 @@ use quorate_model::Moment;
 use quorate_model::redis::{Command, RequestPolicy, ResponsePolicy};
 
 use super::acl::changes_users;
+use super::keyless::Guarded;
 use super::local::arity_error;
 use super::{Dispatch, ListenerMode, Session};
 use crate::commands::{CommandEntry, LocalCommand, with_lowercase};
@@ -107,7 +108,9 @@ impl Session {
         if let Some(local_command) = known.local_command {
             return self.local_command(local_command, Some(known), request, idle, now);
         }
+        let guarded = self.guard(&request);
         if (command.blocks && may_block(&request))
+            || matches!(guarded, Some(Guarded::Function))
             || (command.request_policy == RequestPolicy::Nodes && changes_users(&request))
         {
             // The session writes nothing while the command blocks, so flush earlier replies first.
@@ -117,9 +120,19 @@ impl Session {
                 Dispatch::Later(request)
             };
         }
-        self.pool.scripts.note_call(&request);
-        self.route(command, &request, now);
+        self.route_guarded(command, &request, guarded, now);
         Dispatch::Done(request)
+    }
+
+    fn route_guarded(&mut self, command: &Command, request: &Request, guarded: Option<Guarded>, now: Moment) {
+        match guarded.map(Guarded::without_lookup) {
+            None => {
+                self.pool.scripts.note_call(request);
+                self.route(command, request, now);
+            }
+            Some(Ok(wrapped)) => self.route(command, &wrapped, now),
+            Some(Err(refusal)) => self.replies.push_reply(refusal),
+        }
     }
 
     /// Sends a request to the servers that its keys and metadata select.

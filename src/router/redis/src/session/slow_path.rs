@@ -7,6 +7,7 @@ use tokio::time::timeout;
 use zeroize::Zeroizing;
 
 use super::acl::changes_users;
+use super::keyless::is_function_call;
 use super::local::arity_error;
 use super::{ListenerMode, Session};
 use crate::commands::{LocalCommand, with_lowercase};
@@ -55,6 +56,10 @@ impl Session {
             },
             Some(LocalCommand::Subscribe | LocalCommand::Unsubscribe) => {
                 self.subscribe(&request, MASTER_SILENCE_MAX).await;
+                return Ok(());
+            }
+            None if is_function_call(&request) => {
+                Box::pin(self.call_keyless_function(&request)).await;
                 return Ok(());
             }
             None if changes_users(&request) => Box::pin(self.change_users(&request)).await,

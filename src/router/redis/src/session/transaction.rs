@@ -10,6 +10,7 @@ use tokio::time::sleep;
 
 use super::Session;
 use super::dedicated_connection::RETRY;
+use super::keyless::Guarded;
 use super::local::{ONE_DATABASE, arity_error, is_broadcast};
 use super::route::retry_class;
 use crate::commands::{CommandEntry, LocalCommand};
@@ -120,7 +121,10 @@ impl Session {
 
     /// A command between `MULTI` and `EXEC`.
     pub(super) fn queue(&mut self, known: &CommandEntry, request: &Request) {
-        let reply = self.refused_in_transaction(known, request);
+        let guarded = self.guard(request).map(Guarded::without_lookup).transpose();
+        let request = guarded.as_ref().ok().and_then(Option::as_ref).unwrap_or(request);
+        let reply = guarded.as_ref().err().cloned();
+        let reply = reply.or_else(|| self.refused_in_transaction(known, request));
         let default_ttl = self.default_ttl(request);
         let Some(queue) = &mut self.transaction.open else {
             return;

@@ -32,10 +32,12 @@ export function hostsCard(site) {
   const rows = site.hosts.map(host => [el("b", {}, hostName(host.name)), state(host.state),
     ...DATA.map(service => roles(host, host.servers.filter(it => it.service === service))),
     roles(host, host.servers.filter(it => !DATA.includes(it.service))), ifLost(host)]);
+  const rotations = (site.rotations ?? []).map(it => it.name);
   const restarts = (site.pending_restarts ?? []).map(it => [it.host ?? dim("unknown"), it.unit ?? it.name]);
   return el("section", { class: "card", id: "hosts" },
     el("div", { class: "title" }, el("h2", {}, "Hosts"), `The site ${site.survival}.`),
     table(["Host", "State", "Supervisor", "SQL", "Redis", "S3", "Other", "If it were lost"], rows, "wide"),
+    rotations.length > 0 && el("p", { class: "warn" }, `Unfinished rotation of secrets: ${rotations.join(", ")}`),
     restarts.length > 0 && details(`Need a restart to apply a change (${restarts.length})`, table(["Host", "Process"], restarts)));
 }
 
