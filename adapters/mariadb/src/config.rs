@@ -139,6 +139,8 @@ impl ServerConfig {
             ("performance_schema", text("OFF")),
             ("character_set_server", text("utf8mb4")),
             ("feedback", text("OFF")),
+            // Otherwise only SUPER may create triggers and functions. The check protects replication by statement.
+            ("log_bin_trust_function_creators", text("ON")),
         ]
     }
 

@@ -51,6 +51,7 @@ pub mod probe;
 pub mod process;
 pub mod raw;
 mod relay_logs;
+pub mod rotated;
 mod row_locks;
 pub mod schedule;
 pub mod secrets;

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 
 use sha1::{Digest as _, Sha1};
 
+use crate::rotated::{self, Rotated};
+
 /// A password. `Debug` hides it and there is no `Display`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Password(String);
@@ -27,6 +29,12 @@ pub enum SecretError {
     Unusable {
         /// The account or the file it belongs to.
         owner: String,
+    },
+    /// The list of rotated passwords is damaged.
+    #[error("{} is damaged; generate and install the site's files again", path.display())]
+    Rotated {
+        /// The file.
+        path: PathBuf,
     },
 }
 
@@ -95,6 +103,8 @@ pub struct Secrets {
     /// Used by the routers themselves. Missing in secrets that predate this account; the doctor then reports the
     /// remedy.
     pub router: Option<Account>,
+    /// The accounts whose password has been rotated, or is being rotated.
+    pub rotated: Rotated,
 }
 
 /// The user name of the agents.
@@ -114,7 +124,8 @@ impl Secrets {
         both.finalize().into()
     }
 
-    /// Reads `agent`, `replication`, `admin`, `app` and, if it exists, `router` (one password a file) from a directory.
+    /// Reads `agent`, `replication`, `admin`, `app` and, if it exists, `router` (one password a file) from a directory,
+    /// and [`rotated::FILE`] if that exists.
     ///
     /// # Errors
     /// Another file is missing, or the content of one is no usable password.
@@ -135,6 +146,7 @@ impl Secrets {
                 Err(SecretError::Read { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => None,
                 Err(error) => return Err(error),
             },
+            rotated: Rotated::read(&dir.join(rotated::FILE))?,
         })
     }
 
@@ -151,6 +163,7 @@ impl Secrets {
             admin: account("admin", admin),
             app: account("app", app),
             router: None,
+            rotated: Rotated::default(),
         }
     }
 

@@ -44,7 +44,11 @@ struct Privileges {
 impl Privileges {
     /// Whether the server would reject the password that Quorate's components use.
     fn rejects_password_of(&self, account: &Account) -> bool {
-        self.plugin != NATIVE || self.authentication_string != native_password_hash(&account.password)
+        let alternatives = self.auth_or.iter().map(|it| (&it.plugin, &it.authentication_string));
+        let hash = native_password_hash(&account.password);
+        !alternatives
+            .chain([(&self.plugin, &self.authentication_string)])
+            .any(|(plugin, stored)| plugin == NATIVE && *stored == hash)
     }
 }
 
@@ -52,6 +56,8 @@ impl Privileges {
 struct AuthMethod {
     #[serde(default)]
     plugin: String,
+    #[serde(default)]
+    authentication_string: String,
 }
 
 pub(super) async fn check(
@@ -71,6 +77,12 @@ pub(super) async fn check(
                 if ![&secrets.agent.user, &secrets.admin.user].contains(&&user) {
                     findings.extend(check_domain_privileges(&user, &host, &privileges));
                 }
+                if secrets
+                    .rotated
+                    .would_reset(&user, &host, &privileges.authentication_string)
+                {
+                    findings.push(changed_after_rotation(&user, &host));
+                }
                 match (user.as_str(), host.as_str()) {
                     (ROUTER_USER, "localhost") => router = Some(privileges),
                     (REPLICATION_USER, "localhost") => replication = Some(privileges),
@@ -87,6 +99,18 @@ pub(super) async fn check(
     );
     findings.extend(router.as_ref().and_then(check_router_excess));
     Ok(findings)
+}
+
+fn changed_after_rotation(user: &str, host: &str) -> Finding {
+    Finding {
+        code: FindingCode::AccountRotated,
+        severity: Severity::Warning,
+        problem: format!("{user}@{host} has another password than its last rotation gave it"),
+        lost_guarantee: "availability: each node returns to the rotated password when it restarts".to_owned(),
+        remedy:
+            "change that password only with `quorate secrets rotate`, which keeps the present one valid until --finish"
+                .to_owned(),
+    }
 }
 
 /// Checks the replication account. If it is broken, connected replicas continue but none can reconnect.

@@ -82,6 +82,7 @@ pub fn init_file_sql(secrets: &Secrets) -> String {
             router_revocation(&name)
         ));
     }
+    sql.push_str(&secrets.rotated.statements());
     sql.push_str("SET GLOBAL strict_password_validation=@strict;\n");
     sql.push_str(CREATE_SLAVE_POS_TABLE);
     sql
@@ -141,9 +142,14 @@ pub(super) fn at_localhost(account: &Account) -> String {
     format!("{}@'localhost'", literal(&account.user))
 }
 
-/// The `mysql_native_password` hash: `*` followed by SHA1(SHA1(password)) in hexadecimal.
 pub(crate) fn native_password_hash(password: &Password) -> String {
-    let hash = Sha1::digest(Sha1::digest(password.reveal()));
+    password_hash(password.reveal())
+}
+
+/// The `mysql_native_password` hash: `*` followed by SHA1(SHA1(password)) in hexadecimal.
+#[must_use]
+pub fn password_hash(password: &str) -> String {
+    let hash = Sha1::digest(Sha1::digest(password));
     let digits: String = hash.iter().map(|byte| format!("{byte:02X}")).collect();
     format!("*{digits}")
 }

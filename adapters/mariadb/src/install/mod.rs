@@ -22,11 +22,11 @@ use crate::identity::{Identity, IdentityError};
 use crate::owner;
 use crate::secrets::Secrets;
 
-pub use accounts::init_file_sql;
 pub(crate) use accounts::{
     AGENT_PRIVILEGES, ROUTER_EXCESS_PRIVILEGES, ROUTER_PRIVILEGES, native_password_hash, router_grants,
     router_revocation,
 };
+pub use accounts::{init_file_sql, password_hash};
 pub use clone::clone_initialised;
 pub use time_zones::lacks_time_zone;
 

@@ -1,7 +1,10 @@
 //! Quorate's own accounts are restored at every start of the server.
 
 use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, OptsBuilder};
 use quorate_mariadb::doctor::{Role, run_checks};
+use quorate_mariadb::install::init_file_sql;
+use quorate_mariadb::secrets::Password;
 
 use crate::support::{LIMIT, Node, secrets};
 
@@ -69,4 +72,71 @@ async fn a_password_policy_does_not_prevent_restoring_an_account() {
         .await
         .unwrap();
     assert_eq!(strict, Some(true), "the policy still applies to other accounts");
+}
+
+/// Scenario: The passwords of `app` and of the replicas are rotated. An operator has earlier changed that of `app` by hand.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_accepts_both_passwords_during_a_rotation_and_only_the_new_one_after_it() {
+    let mut node = Node::started("m1", 1).await;
+    node.open_for_test().await;
+    let by_hand = "SET sql_log_bin=0; ALTER USER app@localhost IDENTIFIED BY 'set by hand'";
+    node.admin().await.query_drop(by_hand).await.unwrap();
+    let tried = ["set by hand", "the old one", "the new one"];
+    for (accepted, expected) in [
+        (&tried[1..], [true, false, true]),
+        (&tried[1..], [true, false, true]),
+        (&tried[2..], [false, false, true]),
+    ] {
+        let mut secrets = secrets();
+        secrets.replication.password = Password::new(accepted[0], "test").unwrap();
+        for user in ["app", "quorate_repl", "missing"] {
+            secrets.rotated.accept(user, accepted.iter().copied());
+        }
+        node.kill().await;
+        node.config.init_sql = init_file_sql(&secrets);
+        node.start().await;
+        for (password, is_expected) in tried.into_iter().zip(expected) {
+            let socket = Some(node.layout.socket().display().to_string());
+            let login = OptsBuilder::default()
+                .socket(socket)
+                .user(Some("app"))
+                .pass(Some(password));
+            assert_eq!(
+                Conn::new(login).await.is_ok(),
+                is_expected,
+                "{password} with {accepted:?}"
+            );
+        }
+        let findings = run_checks(node.session(), Role::Replica, &secrets, LIMIT)
+            .await
+            .unwrap();
+        assert!(findings.is_empty(), "{findings:#?}");
+    }
+    let mut secrets = secrets();
+    secrets.rotated.accept("app", ["not the one that the server has"]);
+    let findings = run_checks(node.session(), Role::Replica, &secrets, LIMIT)
+        .await
+        .unwrap();
+    assert!(
+        findings.iter().any(|it| it.code.as_str() == "account.rotated"),
+        "{findings:#?}"
+    );
+}
+
+/// Scenario: An application's migration creates a trigger and a function, as MLflow's first start does.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_application_can_create_triggers_and_functions() {
+    let node = Node::started("m1", 1).await;
+    node.open_for_test().await;
+    let mut app = node.app().await;
+    for sql in [
+        "CREATE DATABASE IF NOT EXISTS app",
+        "CREATE TABLE app.migrated (n INT)",
+        "CREATE FUNCTION app.seven() RETURNS INT RETURN 7",
+        "CREATE TRIGGER app.fill BEFORE INSERT ON app.migrated FOR EACH ROW SET NEW.n = app.seven()",
+        "INSERT INTO app.migrated VALUES (0)",
+    ] {
+        app.query_drop(sql).await.unwrap();
+    }
+    assert_eq!(node.query::<u8>("SELECT n FROM app.migrated").await, [7]);
 }

@@ -29,7 +29,7 @@ async fn every_setting_that_nodes_have_in_common_is_read() {
     let mut node = Node::started("m1", 1).await;
     let before = settings(node.session(), LIMIT).await.unwrap();
     assert_eq!(before.len(), UNIFORM_SETTINGS.len(), "{before:?}");
-    let set = "SET GLOBAL log_bin_trust_function_creators = 1, sql_mode = ''";
+    let set = "SET GLOBAL log_bin_trust_function_creators = 0, sql_mode = ''";
     node.open_for_test().await;
     let mut admin = node.admin().await;
     admin.query_drop(set).await.unwrap();
@@ -165,8 +165,6 @@ async fn tables_that_are_not_crash_or_restart_safe_are_found() {
             app.query_drop(sql).await.unwrap();
         }
     }
-    let allow_triggers = "SET GLOBAL log_bin_trust_function_creators = 1";
-    node.admin().await.query_drop(allow_triggers).await.unwrap();
     for sql in [
         "CREATE SEQUENCE app.s",
         "CREATE TABLE app.parent (id INT PRIMARY KEY DEFAULT NEXT VALUE FOR app.s)",
