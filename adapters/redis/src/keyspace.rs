@@ -16,6 +16,9 @@ use crate::peer::acl::{bytes, text};
 /// The `COUNT` of a `SCAN`, and so the usual length of a pipeline.
 const SCAN_KEYS: usize = 500;
 
+/// The start of a rule that only the ACL user of a declared account has. The site's files define those users.
+pub const ACCOUNT_MARKER: &str = "&quorate-account:";
+
 /// A connection to a node, a router or a scratch server. All methods fail if the server refuses or does not reply in time.
 #[derive(Debug)]
 pub struct Keyspace(MultiplexedConnection);
@@ -181,7 +184,18 @@ impl Keyspace {
         Ok(names.iter().map(|name| text(name)).collect())
     }
 
-    /// Creates an ACL user from an entry of [`Peer::user_rules`](crate::Peer::user_rules).
+    /// The rules of each ACL user, encoded in the same way.
+    pub async fn user_rules(&mut self) -> RedisResult<BTreeMap<String, String>> {
+        let lines: Vec<Vec<u8>> = cmd("ACL").arg("LIST").query_async(&mut self.0).await?;
+        let user = |line: &Vec<u8>| {
+            let line = text(line);
+            let (name, rules) = line.strip_prefix("user ")?.split_once(' ')?;
+            Some((name.to_owned(), rules.to_owned()))
+        };
+        Ok(lines.iter().filter_map(user).collect())
+    }
+
+    /// Creates or replaces an ACL user from an entry of [`Peer::user_rules`](crate::Peer::user_rules).
     pub async fn create_user(&mut self, name: &str, rules: &str) -> RedisResult<()> {
         let rules: Vec<Vec<u8>> = rules.split(' ').map(bytes).collect();
         cmd("ACL")

@@ -42,7 +42,7 @@ pub use client::Client;
 pub use conflict_counts::Conflicts;
 pub use data_dir::{AofEnd, Checkpoint, Checkpoints, DataDir, Divergence};
 pub use error::{NodeQueryError, ParseError, StepError, TlsError};
-pub use keyspace::{DumpedKey, Keyspace};
+pub use keyspace::{ACCOUNT_MARKER, DumpedKey, Keyspace};
 pub use mover::{Footprint, Memory, SlotMigrator};
 pub use peer::sync::SyncStatus;
 pub use peer::{Acknowledgements, Peer, ReplicaRequirement, ServerInfo, WritePosition};

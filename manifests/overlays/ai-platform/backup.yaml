@@ -37,7 +37,7 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: backup
-        quorate.io/settings: ecc4cbbe
+        quorate.io/settings: c232a7a5
       labels:
         app.kubernetes.io/name: backup
         app.kubernetes.io/part-of: quorate
@@ -274,32 +274,64 @@ spec:
         secret:
           defaultMode: 288
           items:
-          - key: mariadb_agent
-            path: mariadb/agent
-          - key: mariadb_replication
-            path: mariadb/replication
-          - key: mariadb_admin
-            path: mariadb/admin
-          - key: mariadb_app
-            path: mariadb/app
-          - key: mariadb_router
-            path: mariadb/router
-          - key: redis
-            path: redis
-          - key: seaweedfs
-            path: seaweedfs
-          - key: s3
-            path: s3
+          - key: token.state
+            path: token.state
           - key: token
             path: token
-          - key: tokens.json
-            path: tokens.json
+          - key: mariadb_agent.state
+            path: mariadb/agent.state
+          - key: mariadb_agent
+            path: mariadb/agent
+          - key: mariadb_replication.state
+            path: mariadb/replication.state
+          - key: mariadb_replication
+            path: mariadb/replication
+          - key: mariadb_admin.state
+            path: mariadb/admin.state
+          - key: mariadb_admin
+            path: mariadb/admin
+          - key: mariadb_app.state
+            path: mariadb/app.state
+          - key: mariadb_app
+            path: mariadb/app
+          - key: mariadb_router.state
+            path: mariadb/router.state
+          - key: mariadb_router
+            path: mariadb/router
+          - key: redis.state
+            path: redis.state
+          - key: redis
+            path: redis
+          - key: redis-router.state
+            path: redis-router.state
+          - key: redis-router
+            path: redis-router
+          - key: seaweedfs.state
+            path: seaweedfs.state
+          - key: seaweedfs
+            path: seaweedfs
+          - key: s3.state
+            path: s3.state
+          - key: s3
+            path: s3
+          - key: s3.model-registry.state
+            path: s3.model-registry.state
+          - key: s3.model-registry
+            path: s3.model-registry
+          - key: model-registry_token.state
+            path: model-registry/token.state
           - key: model-registry_token
             path: model-registry/token
+          - key: model-registry_syncer.state
+            path: model-registry/syncer.state
           - key: model-registry_syncer
             path: model-registry/syncer
+          - key: model-registry_password.state
+            path: model-registry/password.state
           - key: model-registry_password
             path: model-registry/password
+          - key: tokens.json
+            path: tokens.json
           - key: pki_ca.crt
             path: pki/ca.crt
           - key: pki_ca.key

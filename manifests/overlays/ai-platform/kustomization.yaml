@@ -8,6 +8,7 @@ configMapGenerator:
   name: quorate-supervisors
 - files:
   - quorate.yaml
+  - quorate.lock
   name: quorate-answers
 - files:
   - redis.conf=config/redis.conf
@@ -50,4 +51,4 @@ transformers:
     name: tier
     namespace: quorate
   unsetOnly: true
-# From the answers 3b3bad44.
+# From the answers 80e238c1.

@@ -445,7 +445,7 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-secrets
     app.kubernetes.io/part-of: quorate
-  name: quorate-secrets-2e4fd97a
+  name: quorate-secrets-66d95378
 spec:
   backoffLimit: 100
   template:
@@ -460,7 +460,7 @@ spec:
         - /etc/quorate
         env:
         - name: ANSWERS
-          value: sha256-3b3bad44
+          value: sha256-80e238c1
         image: localhost/quorate:0.4.0
         name: secrets
         resources:
@@ -528,7 +528,7 @@ spec:
             - /etc/quorate
             env:
             - name: ANSWERS
-              value: sha256-3b3bad44
+              value: sha256-80e238c1
             image: localhost/quorate:0.4.0
             name: secrets
             resources:

@@ -8,6 +8,7 @@ configMapGenerator:
   name: quorate-supervisors
 - files:
   - quorate.yaml
+  - quorate.lock
   name: quorate-answers
 - files:
   - config/mariadb-0.yaml

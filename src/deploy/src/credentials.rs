@@ -1,12 +1,12 @@
 //! Passwords, tokens and certificates for `manifests` and `init`. Existing ones are kept, so both commands can be repeated.
 
 use std::fs;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use anyhow::Context as _;
 use quorate_api::clock::Clock;
 use quorate_api::pki::{Authority, is_outdated};
-use quorate_api::rest::{AccessRole, TokenRecord, token_hash};
 use quorate_api::tls::{Certificate, Role};
 use quorate_output::Problem;
 use rand::Rng as _;
@@ -14,9 +14,11 @@ use rand::distr::Alphanumeric;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
-use crate::redis_conf;
-
+/// The S3 identity with all permissions.
+pub const S3_ADMIN: &str = "app";
+pub(crate) const S3_ADMIN_ACTIONS: [&str; 5] = ["Admin", "Read", "Write", "List", "Tagging"];
 /// Characters of a generated secret: about 190 bits.
 const SECRET_CHARS: usize = 32;
 
@@ -31,53 +33,21 @@ pub(crate) struct CertificateSubject {
     pub(crate) clusters: Vec<String>,
 }
 
-/// Reads a password, which is generated if it is missing.
-pub(crate) fn password(path: &Path) -> anyhow::Result<String> {
-    if let Some(dir) = path.parent() {
-        fs::create_dir_all(dir).with_context(|| format!("creating `{}`", dir.display()))?;
-    }
-    ensure(path)?;
-    let text = fs::read_to_string(path).with_context(|| format!("reading `{}`", path.display()))?;
-    Ok(text.trim().to_owned())
+/// The identities file of a lab's S3 gateways, which has only [`S3_ADMIN`].
+pub fn s3_identities(key: &str) -> Value {
+    let credentials = [json!({"accessKey": S3_ADMIN, "secretKey": key})];
+    json!({"identities": [{"name": S3_ADMIN, "credentials": credentials, "actions": S3_ADMIN_ACTIONS}]})
 }
 
-/// Generates the administrator's token and the supervisors' tokens file.
-pub(crate) fn admin_token(token: &Path, records: &Path) -> anyhow::Result<()> {
-    ensure(token)?;
-    if records.exists() {
-        return Ok(());
-    }
-    let record = TokenRecord {
-        name: "admin".to_owned(),
-        role: AccessRole::Admin,
-        clusters: None,
-        sha256: token_hash(&password(token)?),
-    };
-    replace_private(records, &serde_json::to_vec_pretty(&[record])?)
-}
-
-/// The S3 gateways' identities file: the account `app` with all permissions, and `others`.
-pub fn s3_identities(key: &str, others: Vec<Value>) -> Value {
-    let all = [
-        vec![s3_identity("app", key, &["Admin", "Read", "Write", "List", "Tagging"])],
-        others,
-    ]
-    .concat();
-    json!({"identities": all})
-}
-
-pub(crate) fn s3_identity(name: &str, key: &str, actions: &impl serde::Serialize) -> Value {
-    json!({"name": name, "credentials": [{"accessKey": name, "secretKey": key}], "actions": actions})
-}
-
-/// The credentials file of `app`, for the backup worker.
+/// The credentials file for that identity.
 pub fn s3_credentials(key: &str) -> String {
-    format!("AWS_ACCESS_KEY_ID=app\nAWS_SECRET_ACCESS_KEY={key}\n")
+    format!("AWS_ACCESS_KEY_ID={S3_ADMIN}\nAWS_SECRET_ACCESS_KEY={key}\n")
 }
 
-/// The lines of redis.conf that set the password.
-pub(crate) fn redis_login(password: &str) -> String {
-    format!("requirepass {0}\nmasterauth {0}\n", redis_conf::argument(password))
+/// Creates a directory, and its parents, that only this user can read.
+pub(crate) fn create_private_dir(path: &Path) -> anyhow::Result<()> {
+    let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
+    created.with_context(|| format!("creating `{}`", path.display()))
 }
 
 /// Generates a password file if it is missing.
@@ -112,6 +82,11 @@ pub(crate) fn issue(pki: &Path, subject: &CertificateSubject) -> anyhow::Result<
             .with_context(|| format!("making the certificate of {name}"))?;
     }
     Ok(())
+}
+
+/// The SHA-256 digest, as 64 hexadecimal digits.
+pub(crate) fn sha256_hex(text: &str) -> String {
+    format!("{:x}", Sha256::digest(text))
 }
 
 /// Generates a random alphanumeric secret.

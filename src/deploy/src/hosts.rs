@@ -5,6 +5,7 @@
 //!                                   ─► hosts/HOST/   one component per role, and the script that installs them
 //! ```
 
+mod accounts;
 mod component;
 mod config_file;
 mod folder;
@@ -18,3 +19,4 @@ pub(crate) mod upgrade;
 
 pub use component::{UNIT_DIR, UNIT_VARIABLE, WATCH_VARIABLE};
 pub use folder::{Generated, generate, write_example};
+pub(crate) use secrets::catalogue;

@@ -9,6 +9,7 @@
 //!
 //! Only `folder` and `secrets::originals` touch the disk. Nothing here talks to a cluster; [`crate::install`] does.
 
+pub(crate) mod accounts;
 pub(crate) mod addons;
 mod adoption;
 mod agents;
@@ -37,8 +38,8 @@ pub(crate) mod workloads;
 
 pub use adoption::Adoption;
 pub use backup::restore_jobs;
-pub(crate) use builders::{COMPONENT, PART_OF};
+pub(crate) use builders::{COMPONENT, NAME_LABEL, PART_OF};
 pub use files::yaml;
 pub use folder::{inject, write};
 pub(crate) use folder::{is_current, write_into};
-pub(crate) use secrets::job as secrets_job;
+pub(crate) use secrets::{catalogue, job as secrets_job};

@@ -9,6 +9,7 @@
 //! Each input decides names, addresses and paths. [`roles`] decides what the processes are told, in the same way for all
 //! three. The [`lock`] file has the settings that must stay as they were at the first install.
 
+pub mod accounts;
 mod clusters;
 pub mod hosts_yaml;
 pub mod lock;
@@ -18,5 +19,6 @@ pub mod quorate_yaml;
 pub mod roles;
 
 pub use clusters::{MariadbCluster, MariadbNode, RedisCluster, SeaweedfsCluster};
+pub(crate) use members::reachable;
 pub use members::{Backup, Member, MissingSecret, RedisListener, Router, S3Listener, Secret, Supervisor};
 pub use model::Site;

@@ -55,6 +55,8 @@ pub struct Gateway<'a> {
     pub port: u16,
     /// The file with the S3 accounts.
     pub identities: &'a str,
+    /// Whether that file has policies. SeaweedFS 4.18 applies them only if its IAM API is off.
+    pub has_policies: bool,
 }
 
 impl Master<'_> {
@@ -104,10 +106,12 @@ impl Filer<'_> {
 impl Gateway<'_> {
     /// The flags, each after `prefix`: `-` for `weed s3`, and `-s3.` for a filer.
     pub fn flags(&self, prefix: &str) -> Vec<String> {
-        vec![
+        let mut flags = vec![
             format!("{prefix}port={}", self.port),
             format!("{prefix}config={}", self.identities),
             format!("{prefix}port.iceberg=0"),
-        ]
+        ];
+        flags.extend(self.has_policies.then(|| format!("{prefix}iam=false")));
+        flags
     }
 }

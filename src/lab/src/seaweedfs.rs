@@ -95,7 +95,7 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
         replace_private(&data.join("security.toml"), text.unwrap_or_default().as_bytes())?;
     }
     let app = accounts::read(dir, accounts::APP)?;
-    let text = serde_json::to_vec_pretty(&s3_identities(&app.password, Vec::new()))?;
+    let text = serde_json::to_vec_pretty(&s3_identities(&app.password))?;
     replace_private(&identities(dir), &text)
 }
 
@@ -257,7 +257,12 @@ fn flags(dir: &LabDir, spec: &LabSpec, own: &WeedPorts, masters: &str) -> Vec<St
         WeedRole::Filer => weed::Filer { port, masters }.flags(),
         WeedRole::Gateway => {
             let identities = &identities(dir).display().to_string();
-            weed::Gateway { port, identities }.flags("-")
+            weed::Gateway {
+                port,
+                identities,
+                has_policies: false,
+            }
+            .flags("-")
         }
     };
     flags.push(if own.role == WeedRole::Gateway {

@@ -38,6 +38,8 @@ pub(crate) fn site(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<Site> {
         policy: it.policy,
         repair: RepairConfig::Automatic,
         has_tls: spec.redis_tls,
+        has_router_user: false,
+        keyless_scripts: quorate_router::KeylessScripts::Allow,
         has_password: false,
     });
     let routers = spec.router_ports().into_iter().map(|it| lab.router(&it));

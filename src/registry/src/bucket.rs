@@ -46,8 +46,9 @@ pub(crate) struct Page {
 
 impl Bucket {
     pub(crate) fn new(config: &S3Config) -> Result<Self> {
+        let access_key = config.access_key_file.as_deref().map(read_secret).transpose()?;
         let keys = Credentials::new(
-            &config.access_key,
+            access_key.as_ref().unwrap_or(&config.access_key),
             read_secret(&config.secret_key_file)?,
             None,
             None,

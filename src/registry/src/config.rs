@@ -66,6 +66,9 @@ pub struct S3Config {
     /// The access key id.
     #[serde(default = "app")]
     pub access_key: String,
+    /// A file with the access key id, which then replaces `access_key`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access_key_file: Option<PathBuf>,
     /// A file with the secret access key.
     pub secret_key_file: PathBuf,
 }

@@ -64,8 +64,8 @@ redis:
   - redis-5.redis-nodes.quorate.svc.cluster.local:6379
   listen: 0.0.0.0:6379
   cache: 0.0.0.0:6380
-  user: null
-  password_file: /etc/quorate/redis
+  user: quorate-router
+  password_file: /etc/quorate/router.redis
   tls:
     ca: /etc/quorate/ca.crt
     cert: /run/quorate/router.crt
@@ -74,6 +74,7 @@ redis:
   wait_ms: 3000
   cache_wait_ms: 50
   cache_keep_s: 0
+  keyless_scripts: guard
 s3:
   gateways:
   - seaweedfs-filer-0.seaweedfs-filer.quorate.svc.cluster.local:8334

@@ -74,6 +74,7 @@ data:
       },
       "s3": {
         "access_key": "model-registry",
+        "access_key_file": "/etc/quorate/secrets/s3.id",
         "bucket": "model-registry",
         "endpoint": "http://127.0.0.1:8333",
         "secret_key_file": "/etc/quorate/secrets/s3"
@@ -89,6 +90,16 @@ data:
           "name": "syncer",
           "role": "syncer",
           "token_file": "/etc/quorate/secrets/syncer"
+        },
+        {
+          "name": "operator",
+          "role": "operator",
+          "token_file": "/etc/quorate/secrets/token.other"
+        },
+        {
+          "name": "syncer",
+          "role": "syncer",
+          "token_file": "/etc/quorate/secrets/syncer.other"
         }
       ]
     }
@@ -126,7 +137,7 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: registry
-        quorate.io/settings: c3f00c8c
+        quorate.io/settings: 69d3a7b6
         traffic.sidecar.istio.io/excludeOutboundPorts: 3306,6379,7002,7003,8334,8888
       labels:
         app.kubernetes.io/component: model-registry

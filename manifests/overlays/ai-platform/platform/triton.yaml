@@ -692,6 +692,12 @@ spec:
               - key: ca.crt
                 path: ca.crt
               name: quorate-sidecar-mariadb
+          - secret:
+              items:
+              - key: rotations.json
+                path: rotations.json
+              name: quorate-sidecar-mariadb
+              optional: true
       - name: token
         projected:
           sources:

@@ -16,6 +16,7 @@ metadata:
   labels: {app.kubernetes.io/part-of: quorate, app.kubernetes.io/name: quorate}
 data:
   quorate.yaml: {{ .Files.Get "quorate.yaml" | toJson }}
+  quorate.lock: {{ .Files.Get "quorate.lock" | toJson }}
 ---
 apiVersion: v1
 kind: ConfigMap

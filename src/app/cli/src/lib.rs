@@ -139,7 +139,7 @@ enum Verb {
     Platform(platform::PlatformOptions),
     /// Add a router sidecar to the workloads in Kubernetes manifests
     Inject(manifests::InjectOptions),
-    /// Create and share passwords and keys as Kubernetes Secrets
+    /// Rotate passwords and keys, or create and share them as Kubernetes Secrets
     Secrets(secrets::SecretsOptions),
     /// Lifecycle hooks for a router's container
     #[command(hide = true, subcommand)]

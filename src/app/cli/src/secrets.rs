@@ -1,9 +1,10 @@
-//! `secrets`: passwords and keys that are kept in Kubernetes.
+//! `secrets`: rotates passwords and keys, and keeps them in Kubernetes.
 
 use std::path::PathBuf;
 
+use quorate_deploy::accounts;
 use quorate_deploy::install::connect::kubernetes;
-use quorate_deploy::install::secret_storage;
+use quorate_deploy::install::{rotate, secret_storage};
 use quorate_deploy::site::quorate_yaml::load::read_existing;
 use quorate_output::{Console, Exit, Problem};
 
@@ -18,6 +19,17 @@ pub(super) struct SecretsOptions {
 
 #[derive(Debug, Clone, clap::Subcommand)]
 enum Verb {
+    /// Replace a password, key or token without an outage: both values work until --finish
+    Rotate(rotate::RotateOptions),
+    #[command(flatten)]
+    Write(WriteVerb),
+    /// Create, update and lock the declared accounts, as the site's own unit or Job does
+    #[command(hide = true)]
+    ApplyAccounts(accounts::ApplyOptions),
+}
+
+#[derive(Debug, Clone, clap::Subcommand)]
+enum WriteVerb {
     /// Create missing Secrets and renew those that are due, as the tier's own Job does; the first run imports
     /// DIR/secrets
     Make {
@@ -40,22 +52,31 @@ enum Verb {
 }
 
 pub(super) async fn run(console: Console, options: SecretsOptions) -> anyhow::Result<Exit> {
-    let (Verb::Make { dir, .. } | Verb::Share { dir, .. }) = &options.verb;
+    match options.verb {
+        Verb::Write(verb) => write(console, &verb, options.dry_run).await,
+        _ if options.dry_run => Err(Problem::usage("this command has no --dry-run", "omit it").into()),
+        Verb::Rotate(options) => rotate::run(console, options).await,
+        Verb::ApplyAccounts(options) => accounts::run(console, options).await,
+    }
+}
+
+async fn write(console: Console, verb: &WriteVerb, dry_run: bool) -> anyhow::Result<Exit> {
+    let (WriteVerb::Make { dir, .. } | WriteVerb::Share { dir, .. }) = verb;
     let mut settings = read_existing(dir)?;
     if let (
-        Verb::Make {
+        WriteVerb::Make {
             shared_s3_account: true,
             ..
         },
         Some(platform),
-    ) = (&options.verb, &mut settings.platform)
+    ) = (verb, &mut settings.platform)
     {
         platform.own_s3_accounts = Some(false);
     }
     let tier = kubernetes(&settings.namespace).await?;
-    let changes = match &options.verb {
-        Verb::Make { .. } => secret_storage::plan_changes(&tier, dir, &settings).await?,
-        Verb::Share { namespace, cluster, .. } => {
+    let changes = match verb {
+        WriteVerb::Make { .. } => secret_storage::plan_changes(&tier, dir, &settings).await?,
+        WriteVerb::Share { namespace, cluster, .. } => {
             if !settings
                 .applications
                 .iter()
@@ -71,12 +92,12 @@ pub(super) async fn run(console: Console, options: SecretsOptions) -> anyhow::Re
         }
     };
     let names: Vec<String> = changes.iter().map(|change| change.name.clone()).collect();
-    if !options.dry_run {
+    if !dry_run {
         for change in changes {
             change.apply().await?;
         }
     }
-    match (console.json, names.is_empty(), options.dry_run) {
+    match (console.json, names.is_empty(), dry_run) {
         (true, ..) => console.document(&names)?,
         (_, true, _) => console.line("all Secrets are up to date"),
         (_, _, true) => console.line(format_args!("would write {}", names.join(", "))),

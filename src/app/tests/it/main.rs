@@ -23,6 +23,7 @@ mod prepare_node;
 mod redis;
 mod redis_tls;
 mod schemas;
+mod secrets;
 mod shown;
 mod stalled_log;
 mod support_bundle;

@@ -187,7 +187,9 @@ impl<'a> Snapshot<'a> {
 
     async fn restore(&mut self, cluster: &mut Keyspace, destination: &Destination) -> Result<Outcome> {
         let users = cluster.users().await.context(INSPECT)?;
-        self.users.retain(|name, _| !users.contains(name));
+        // A declared account's saved password may have been revoked since.
+        self.users
+            .retain(|name, rules| !users.contains(name) && !rules.contains(quorate_redis::ACCOUNT_MARKER));
         let outcome = self.survey(Some(&mut *cluster)).await?;
         if destination.dry_run {
             return Ok(outcome);

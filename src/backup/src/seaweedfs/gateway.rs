@@ -67,6 +67,15 @@ impl Gateway {
         .map(|client| Self { client, filers: None })
     }
 
+    /// Creates those of the buckets that do not exist. Creating an existing one could reset its settings.
+    pub async fn create_missing(&self, buckets: &[String]) -> Result<()> {
+        let present = self.client.buckets().await?;
+        for bucket in buckets.iter().filter(|it| !present.contains(it)) {
+            self.client.create_bucket(bucket).await?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn client(&self) -> &Client {
         &self.client
     }

@@ -134,6 +134,12 @@ impl Component {
         self.unit(name, &format!("ConditionPathExists=!{done}\n"), &service);
     }
 
+    /// Adds a unit that runs `command` at every boot and install, and repeats it until it succeeds or is refused.
+    pub(super) fn repeated_task(&mut self, name: &str, command: &str) {
+        let service = format!("ExecStart={command}\nRestart=on-failure\nRestartPreventExitStatus=4\n");
+        self.unit(name, "", &service);
+    }
+
     fn unit(&mut self, name: &str, condition: &str, service: &str) {
         let (user, dir) = (self.user, self.dir());
         let text = format!(

@@ -11,8 +11,9 @@ use serde::Serialize;
 
 use super::host::Host;
 use super::render::{self, CONTENTS};
-use super::secrets::{Secrets, TOKEN, create_private_dir};
-use crate::credentials::replace_private;
+use super::secrets::{S3, Secrets, TOKEN};
+use crate::credentials::{S3_ADMIN, create_private_dir, replace_private};
+use crate::secrets::s3;
 use crate::site::hosts_yaml::resolve::{self, BACKUP_CA, BACKUP_KEY};
 use crate::site::hosts_yaml::settings::invalid;
 use crate::site::hosts_yaml::{self, FILE, LOCK_FILE};
@@ -84,6 +85,11 @@ pub fn generate(dir: &Path, removed: &[String]) -> anyhow::Result<Generated> {
         fs::rename(&output, staging.path().join("old")).with_context(replacing)?;
     }
     fs::rename(&staged, &output).with_context(replacing)?;
+    if settings.seaweedfs.is_some() {
+        let id = s3::access_key(S3_ADMIN, secrets.values.state(S3)?.current());
+        put(&secrets_dir.join(format!("{S3}.id")), id.as_bytes())?;
+    }
+    super::accounts::write_environments(&secrets_dir, &secrets.values)?;
     for private in [&output, &secrets_dir] {
         put(&private.join(".gitignore"), b"*\n")?;
     }

@@ -49,6 +49,9 @@ impl Host<'_> {
                 .files
                 .insert(path.display().to_string(), self.secrets.content(secret)?.into());
         }
+        if matches!(role, Role::Supervisor | Role::Router) {
+            component.file(quorate_api::rotation::FILE, self.secrets.values.rotations_file()?);
+        }
         Ok(component)
     }
 

@@ -9,6 +9,7 @@ routers: [app1]
 mariadb: {hosts: [db1, db2, db3], buffer_pool_mib: 1024}
 # redis: {hosts: [db1, db2, db3], maxmemory_mib: 1024}
 # seaweedfs: {hosts: [db1, db2, db3], min_free_percent: 15}
+# accounts: {shop: {databases: [shop]}}
 # backup: {host: db3, repository: /mnt/backup/quorate}
 # notify: {smtp: {server: "mail.example.org:587", from: quorate@example.org, to: [ops@example.org]}}
 # port_offset: 200  # to run beside existing servers

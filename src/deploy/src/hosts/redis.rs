@@ -7,8 +7,8 @@ use quorate_supervisor::config::RedisPolicy;
 
 use super::component::{Component, NOTE};
 use super::host::{Host, tls_flags};
-use crate::credentials::redis_login;
 use crate::redis_conf::{CACHE_AGENT_FLAGS, Environment, RedisConf, Tls};
+use crate::secrets::redis_login;
 use crate::server_settings;
 use crate::site::RedisCluster;
 use crate::site::hosts_yaml::ports::{REDIS_SERVERS, SECOND_PORT};
@@ -17,6 +17,7 @@ use crate::site::hosts_yaml::settings::Redis;
 
 pub(super) fn servers(host: &Host<'_>, cluster: &RedisCluster, redis: &Redis) -> anyhow::Result<Vec<Component>> {
     let (password, nodes) = (host.secrets.read(REDIS_PASSWORD)?, &cluster.servers);
+    let passwords = redis_login(&host.secrets.values, &cluster.name, REDIS_PASSWORD, None)?;
     let mut components = Vec::new();
     for (name, port, metrics) in REDIS_SERVERS.into_iter().take(redis.replicas + 1) {
         let mut own = Component::new(name, "redis", &["redis-server"]);
@@ -24,8 +25,7 @@ pub(super) fn servers(host: &Host<'_>, cluster: &RedisCluster, redis: &Redis) ->
         own.listeners
             .extend([port, port + SECOND_PORT].map(|port| host.settings.any(port)));
         let login = format!("--password-file={}", own.start_file("password", password.as_str()));
-        let config =
-            config(host, redis, &own, &state_dir(name), host.settings.port(port)) + &redis_login(password.trim());
+        let config = config(host, redis, &own, &state_dir(name), host.settings.port(port)) + &passwords;
         let mut arguments = vec![
             format!("redis serve --fence-writes {login}"),
             format!("--nodes={}", nodes.join(",")),

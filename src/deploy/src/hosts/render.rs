@@ -7,7 +7,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::component::Component;
 use super::host::Host;
-use super::{redis, roles, seaweedfs};
+use super::{accounts, redis, roles, seaweedfs};
 use crate::site::hosts_yaml::Input;
 use crate::site::hosts_yaml::settings::invalid;
 
@@ -34,6 +34,9 @@ pub(super) fn components(host: &Host<'_>, input: &Input) -> anyhow::Result<Vec<C
     }
     if settings.store_host().is_some_and(|it| it == host.name) {
         all.push(seaweedfs::database(host)?);
+    }
+    if settings.accounts_host().is_some_and(|it| it == host.name) {
+        all.push(accounts::task(settings, &host.secrets.values)?);
     }
     if let Some(cluster) = settings.seaweedfs.as_ref().filter(|it| host.is_in(&it.hosts)) {
         all.push(seaweedfs::servers(host, cluster)?);

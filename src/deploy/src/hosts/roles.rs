@@ -68,6 +68,10 @@ pub(super) fn agent(host: &Host<'_>, cluster: &MariadbCluster, node: &MariadbNod
     for account in ACCOUNTS {
         own.start_file(account, host.secrets.read(&format!("mariadb/{account}"))?);
     }
+    own.start_file(
+        quorate_mariadb::rotated::FILE,
+        host.secrets.values.mariadb_file(&cluster.name)?,
+    );
     own.listeners.extend([node.listen, node.relay, node.metrics]);
     own.role::<quorate_agent::Config>(
         host.name,
@@ -129,6 +133,9 @@ pub(super) fn worker(host: &Host<'_>, backup: &Backup, source: &[u8], lock: &str
     for file in &host.secrets.files {
         own.files.insert(saved_secret(file), host.secrets.read(file)?.into());
     }
+    // A running job keeps the passwords that it began with.
+    own.watched
+        .extend(backup.member.secrets.values().map(|path| path.display().to_string()));
     own.file(FILE, source);
     own.file(LOCK_FILE, lock);
     own.listeners.extend(backup.metrics);

@@ -6,7 +6,7 @@ use quorate_seaweedfs::{Tls, security_toml_text, store};
 use super::component::{Component, NOTE};
 use super::host::Host;
 use super::secrets::{FILER_PASSWORD, S3};
-use crate::credentials::s3_identities;
+use crate::secrets::s3;
 use crate::site::hosts_yaml::ports::{FILER, GATEWAY, MASTER, SECOND_PORT, VOLUME};
 use crate::site::hosts_yaml::resolve::{id, state_dir};
 use crate::site::hosts_yaml::settings::{Seaweedfs, Settings};
@@ -91,13 +91,14 @@ fn flags(host: &Host<'_>, cluster: &Seaweedfs) -> [String; 3] {
     let gateway = weed::Gateway {
         port: host.settings.port(GATEWAY),
         identities: "s3.json",
+        has_policies: host.secrets.values.accounts().any(|(it, _)| it.s3.is_some()),
     };
     let filer = [filer.flags(), vec!["-s3".to_owned()], gateway.flags("-s3.")].concat();
     [master.flags(), volume.flags(), filer].map(|flags| flags.join(" "))
 }
 
 fn add_filer_files(host: &Host<'_>, own: &mut Component) -> anyhow::Result<()> {
-    let (password, key) = (host.secrets.read(FILER_PASSWORD)?, host.secrets.read(S3)?);
+    let (password, secrets) = (host.secrets.read(FILER_PASSWORD)?, &host.secrets.values);
     let tunnel = host.tunnel()?;
     own.start_file(
         "filer.toml",
@@ -105,7 +106,7 @@ fn add_filer_files(host: &Host<'_>, own: &mut Component) -> anyhow::Result<()> {
     );
     own.start_file(
         "s3.json",
-        serde_json::to_vec_pretty(&s3_identities(key.trim(), Vec::new()))?,
+        s3::identities(secrets, Settings::SEAWEEDFS, secrets.state(S3)?, Vec::new())?,
     );
     Ok(())
 }

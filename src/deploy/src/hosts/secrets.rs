@@ -1,7 +1,6 @@
 //! The `secrets` directory: the CA, certificates, passwords, the admin token and the backup key.
 
 use std::fs;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
@@ -11,10 +10,12 @@ use quorate_output::Problem;
 
 use super::component::Component;
 use crate::config::check_password_file;
-use crate::credentials::{self, CertificateSubject, replace_private, s3_credentials};
+use crate::credentials::{self, CertificateSubject, create_private_dir, replace_private};
+use crate::secrets::state::SUFFIX;
+use crate::secrets::{Entry, Kind, SecretSet, s3};
 use crate::site::Secret;
 use crate::site::hosts_yaml::Settings;
-use crate::site::hosts_yaml::resolve::{BACKUP_CA, BACKUP_CREDENTIALS, BACKUP_KEY, REDIS_PASSWORD, TOKENS};
+use crate::site::hosts_yaml::resolve::{self, BACKUP_CA, BACKUP_CREDENTIALS, BACKUP_KEY, REDIS_PASSWORD, TOKENS};
 
 pub(super) const TOKEN: &str = "token";
 pub(super) const ACCOUNTS: [&str; 5] = ["agent", "replication", "router", "admin", "app"];
@@ -28,6 +29,7 @@ pub(super) struct Secrets {
     cluster: String,
     /// The files in use, other than the CA and its certificates.
     pub(super) files: Vec<String>,
+    pub(super) values: SecretSet,
 }
 
 impl Secrets {
@@ -37,32 +39,12 @@ impl Secrets {
         if !dir.join("pki").join(CA_CERT).exists() {
             Authority::create(&dir.join("pki"), "Quorate").context("creating the CA")?;
         }
-        let mut files = vec![TOKEN.to_owned()];
-        files.extend(
-            settings
-                .mariadb
-                .iter()
-                .flat_map(|_| ACCOUNTS.map(|name| format!("mariadb/{name}"))),
-        );
-        files.extend(settings.redis.iter().map(|_| REDIS_PASSWORD.to_owned()));
-        files.extend(
-            settings
-                .seaweedfs
-                .iter()
-                .flat_map(|_| [FILER_PASSWORD, S3].map(str::to_owned)),
-        );
-        for file in &files {
-            let path = dir.join(file);
-            let password = credentials::password(&path)?;
-            check_password_file(&path).map_err(|problem| Problem::usage(problem, ""))?;
-            // This one becomes a literal in SQL and TOML.
-            if file == FILER_PASSWORD && password.contains(['\'', '"', '\\']) {
-                let what = format!("`{}` contains a quote or a backslash", path.display());
-                return Err(Problem::usage(what, "choose a password without them").into());
-            }
+        let (entries, mut files) = (catalogue(settings), vec![TOKENS.to_owned()]);
+        for file in entries.iter().map(|it| &it.name) {
+            check_own_password(&dir.join(file), file == FILER_PASSWORD)?;
+            files.extend([file.clone(), format!("{file}{SUFFIX}")]);
         }
-        credentials::admin_token(&dir.join(TOKEN), &dir.join(TOKENS))?;
-        files.push(TOKENS.to_owned());
+        let values = SecretSet::open(dir, entries)?;
         if let Some(backup) = &settings.backup {
             if backup.is_s3() && !dir.join(BACKUP_CREDENTIALS).exists() {
                 return Err(Problem::usage(
@@ -86,6 +68,7 @@ impl Secrets {
             dir: dir.to_owned(),
             cluster: settings.name.clone(),
             files,
+            values,
         })
     }
 
@@ -106,7 +89,7 @@ impl Secrets {
             Secret::MariadbRouter => self.read("mariadb/router"),
             Secret::MariadbAdmin(_) => self.read("mariadb/admin"),
             Secret::Redis(_) => self.read(REDIS_PASSWORD),
-            Secret::S3(_) => Ok(s3_credentials(self.read(S3)?.trim())),
+            Secret::S3(_) => Ok(s3::admin_credentials(self.values.state(S3)?)),
         }
     }
 
@@ -140,7 +123,39 @@ impl Secrets {
     }
 }
 
-pub(super) fn create_private_dir(path: &Path) -> anyhow::Result<()> {
-    let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
-    created.with_context(|| format!("creating `{}`", path.display()))
+/// The passwords, keys and tokens that the site needs.
+pub(crate) fn catalogue(settings: &Settings) -> Vec<Entry> {
+    let mut entries = vec![Entry::new(TOKEN, Kind::AdminToken)];
+    if settings.mariadb.is_some() {
+        entries.extend(ACCOUNTS.map(|file| Entry::of_agent("mariadb", file, &settings.name)));
+    }
+    if settings.redis.is_some() {
+        entries.push(Entry {
+            used_by_routers: true,
+            ..Entry::new(REDIS_PASSWORD, Kind::Redis)
+        });
+    }
+    if settings.seaweedfs.is_some() {
+        entries.push(Entry::mariadb(
+            FILER_PASSWORD,
+            &settings.name,
+            quorate_seaweedfs::store::SCHEMA,
+        ));
+        entries.push(Entry::new(S3, Kind::S3));
+    }
+    entries.extend(resolve::accounts(settings).map(Entry::account));
+    entries
+}
+
+/// Checks a file that the operator may have written. `is_literal` is set if it becomes a literal in SQL and TOML.
+fn check_own_password(path: &Path, is_literal: bool) -> Result<(), Problem> {
+    if !path.exists() {
+        return Ok(());
+    }
+    check_password_file(path).map_err(|problem| Problem::usage(problem, ""))?;
+    if is_literal && fs::read_to_string(path).is_ok_and(|it| it.contains(['\'', '"', '\\'])) {
+        let what = format!("`{}` contains a quote or a backslash", path.display());
+        return Err(Problem::usage(what, "choose a password without them"));
+    }
+    Ok(())
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use futures_util::future::join_all;
 use quorate_api::client::Client;
+use quorate_api::pki::CA_CERT;
 use quorate_api::rest::{ServerRole, StatusView, StorageDrainRequest};
 use quorate_api::restart::CHECK_INTERVAL;
 use quorate_output::api::problem;
@@ -21,8 +22,11 @@ use tokio::time::{Instant, sleep};
 
 use self::plan::{Restart, Units};
 use self::remote::Remote;
-use super::{Generated, generate};
-use crate::site::hosts_yaml::{self, Settings, ports};
+use super::accounts;
+use super::folder::generate;
+use super::secrets::{TOKEN, catalogue};
+use crate::secrets::SecretSet;
+use crate::site::hosts_yaml::{self, Settings, ports, resolve};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A state must be seen this often in a row, because the status lags behind a change.
@@ -38,53 +42,20 @@ pub(crate) struct Options<'a> {
     pub(crate) force: bool,
 }
 
-struct Upgrade<'a> {
+/// A site whose files have been generated.
+pub(crate) struct Upgrade<'a> {
     console: Console,
     options: &'a Options<'a>,
-    settings: &'a Settings,
-    units: &'a Units,
+    settings: Settings,
+    units: Units,
     client: Client,
 }
 
 pub(crate) async fn run(console: Console, options: &Options<'_>) -> anyhow::Result<Exit> {
-    let generated = generate(options.dir, &[])?;
-    let upgrade = Upgrade {
-        console,
-        options,
-        settings: &hosts_yaml::read(options.dir, &[])?.settings,
-        units: &generated.hosts,
-        client: client(&generated)?,
-    };
-    upgrade.install().await?;
-    let (mut restarted, mut retired) = (Vec::new(), BTreeSet::new());
-    let (mut had_former_master, mut regroupings) = (false, 0);
-    loop {
-        let must_regroup = |status: &StatusView| {
-            let is_due = !plan::next(status, upgrade.units).is_some_and(|it| it.precedes_seaweedfs());
-            is_due && regroupings < REGROUPINGS_MAX && (had_former_master || upgrade.lists_former_master(status))
-        };
-        let obstacle = |status: &StatusView| {
-            let next = plan::next(status, upgrade.units).filter(|_| !options.force && !must_regroup(status));
-            plan::blind_spot(status).or_else(|| plan::obstacle(status, upgrade.units, &next?))
-        };
-        let status = upgrade.wait(obstacle).await?;
-        upgrade.retire_volume_servers(&status, &mut retired).await;
-        if must_regroup(&status) {
-            upgrade.regroup_masters(&status).await?;
-            (had_former_master, regroupings) = (false, regroupings + 1);
-            continue;
-        }
-        had_former_master |= upgrade.lists_former_master(&status);
-        let Some(next) = plan::next(&status, upgrade.units) else {
-            break;
-        };
-        if restarted.contains(&next) {
-            let what = format!("{next} still needs a restart after it was restarted");
-            return Err(Problem::new(what, "check whether something else rewrites its files").into());
-        }
-        upgrade.restart(&status, &next).await?;
-        restarted.push(next);
-    }
+    let upgrade = Upgrade::generate(console, options)?;
+    upgrade.install(&[]).await?;
+    let restarted = upgrade.restart_outdated().await?;
+    upgrade.apply_accounts(&[]).await?;
     if console.json {
         console.document(&restarted)?;
     } else {
@@ -94,34 +65,124 @@ pub(crate) async fn run(console: Console, options: &Options<'_>) -> anyhow::Resu
     Ok(Exit::Ok)
 }
 
-fn client(generated: &Generated) -> anyhow::Result<Client> {
-    let read = |path: &Path| fs::read_to_string(path).with_context(|| format!("reading `{}`", path.display()));
-    let (token, ca) = (read(&generated.token_file)?, read(&generated.ca)?);
-    Client::new(generated.api.clone(), token.trim(), ca.as_bytes()).map_err(problem)
+/// The hosts of the site as it was last generated that cannot be reached.
+pub(crate) async fn unreachable(options: &Options<'_>, settings: &Settings) -> Vec<String> {
+    let hosts = settings
+        .hosts
+        .keys()
+        .filter(|host| options.dir.join("hosts").join(host).exists());
+    let checks = hosts.map(async |host| {
+        options
+            .remote(settings, host)
+            .check()
+            .await
+            .is_err()
+            .then(|| host.clone())
+    });
+    join_all(checks).await.into_iter().flatten().collect()
 }
 
-impl Upgrade<'_> {
-    fn remote<'a>(&'a self, host: &'a str) -> Remote<'a> {
+impl Options<'_> {
+    fn remote<'a>(&'a self, settings: &'a Settings, host: &'a str) -> Remote<'a> {
         Remote {
             host,
-            address: self.settings.address(host),
-            user: self.options.ssh_user,
-            limit: self.options.patience,
+            address: settings.address(host),
+            user: self.ssh_user,
+            limit: self.patience,
         }
     }
+}
 
-    /// No host gets new files unless all can be reached.
-    async fn install(&self) -> anyhow::Result<()> {
-        for host in self.units.keys() {
+/// A client of the supervisors, with the admin token.
+pub(crate) fn client(dir: &Path, settings: &Settings) -> anyhow::Result<Client> {
+    let read = |name: &str| {
+        let path = dir.join("secrets").join(name);
+        fs::read_to_string(&path).with_context(|| format!("reading `{}`", path.display()))
+    };
+    let (token, ca) = (read(TOKEN)?, read(&format!("pki/{CA_CERT}"))?);
+    Client::new(resolve::site(settings, false).apis(), token.trim(), ca.as_bytes()).map_err(problem)
+}
+
+impl<'a> Upgrade<'a> {
+    pub(crate) fn generate(console: Console, options: &'a Options<'a>) -> anyhow::Result<Self> {
+        let generated = generate(options.dir, &[])?;
+        let settings = hosts_yaml::read(options.dir, &[])?.settings;
+        Ok(Self {
+            console,
+            options,
+            client: client(options.dir, &settings)?,
+            settings,
+            units: generated.hosts,
+        })
+    }
+
+    fn remote<'b>(&'b self, host: &'b str) -> Remote<'b> {
+        self.options.remote(&self.settings, host)
+    }
+
+    /// No host gets new files unless all can be reached, apart from the `skipped` ones.
+    pub(crate) async fn install(&self, skipped: &[String]) -> anyhow::Result<()> {
+        let hosts = || self.units.keys().filter(|host| !skipped.contains(host));
+        for host in hosts() {
             self.remote(host).check().await?;
         }
-        for host in self.units.keys() {
+        for host in hosts() {
             let files = self.options.dir.join("hosts").join(host);
             self.remote(host).install(&files).await?;
             self.console.remark(format_args!("{host}: installed"));
         }
         sleep(CHECK_INTERVAL).await;
         Ok(())
+    }
+
+    /// Applies the declared accounts from a host that is not `skipped`. An application host is the last choice, because
+    /// the plan contains the administrators' passwords.
+    pub(crate) async fn apply_accounts(&self, skipped: &[String]) -> anyhow::Result<()> {
+        let settings = &self.settings;
+        if !settings.has_accounts {
+            return Ok(());
+        }
+        let hosts = self
+            .units
+            .keys()
+            .filter(|host| settings.has_router(host) && !skipped.contains(host));
+        let host = hosts.min_by_key(|host| (settings.accounts_host() != Some(host), settings.routers.contains(host)));
+        let secrets = SecretSet::open(&self.options.dir.join("secrets"), catalogue(settings))?;
+        let remote = self.remote(host.context("no host with a router can be reached")?);
+        remote.apply_accounts(&accounts::plan(settings, &secrets)?).await
+    }
+
+    /// Restarts the units whose files have changed, and returns them.
+    pub(crate) async fn restart_outdated(&self) -> anyhow::Result<Vec<Restart>> {
+        let (mut restarted, mut retired) = (Vec::new(), BTreeSet::new());
+        let (mut had_former_master, mut regroupings) = (false, 0);
+        loop {
+            let must_regroup = |status: &StatusView| {
+                let is_due = !plan::next(status, &self.units).is_some_and(|it| it.precedes_seaweedfs());
+                is_due && regroupings < REGROUPINGS_MAX && (had_former_master || self.lists_former_master(status))
+            };
+            let obstacle = |status: &StatusView| {
+                let next = plan::next(status, &self.units).filter(|_| !self.options.force && !must_regroup(status));
+                plan::blind_spot(status).or_else(|| plan::obstacle(status, &self.units, &next?))
+            };
+            let status = self.wait(obstacle).await?;
+            self.retire_volume_servers(&status, &mut retired).await;
+            if must_regroup(&status) {
+                self.regroup_masters(&status).await?;
+                (had_former_master, regroupings) = (false, regroupings + 1);
+                continue;
+            }
+            had_former_master |= self.lists_former_master(&status);
+            let Some(next) = plan::next(&status, &self.units) else {
+                return Ok(restarted);
+            };
+            if restarted.contains(&next) {
+                let what = format!("{next} still needs a restart after it was restarted");
+                return Err(Problem::new(what, "check whether something else rewrites its files").into());
+            }
+            self.restart(&status, &next).await?;
+            restarted.push(next);
+        }
     }
 
     async fn restart(&self, before: &StatusView, next: &Restart) -> anyhow::Result<()> {

@@ -98,6 +98,35 @@ pub async fn plan_changes(kubernetes: &Kubernetes, dir: &Path, values: &Values) 
     Ok(changes)
 }
 
+/// Lets `change` read and write the root Secret as a `secrets` directory. Fails if another client writes it meanwhile.
+pub(super) async fn edit_root<T>(
+    kubernetes: &Kubernetes,
+    change: impl FnOnce(&Path) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let root = kubernetes.secret(ROOT).await?;
+    if root.files.is_empty() {
+        let remedy = "install the tier first, or restore that Secret from its backup";
+        return Err(Problem::new(
+            format!("there is no Secret {ROOT} in {}", kubernetes.namespace()),
+            remedy,
+        )
+        .into());
+    }
+    let work = tempfile::tempdir().context("making a temporary folder")?;
+    unpack(&root.files, work.path())?;
+    let result = change(work.path())?;
+    if let Some(changed) = Change::of(kubernetes, ROOT, root, pack(work.path())?) {
+        changed.apply().await?;
+    }
+    Ok(result)
+}
+
+/// The update of a namespace's copy of a sidecar Secret, if it has an outdated one of this tier.
+pub(super) async fn refresh_copy(from: &Kubernetes, to: &Kubernetes, cluster: &str) -> anyhow::Result<Option<Change>> {
+    let change = share(from, to, cluster).await?;
+    Ok(change.filter(|it| it.present.files.contains_key(CA) && it.present.files.get(CA) == it.files.get(CA)))
+}
+
 /// The namespace and name of every generated Secret, in either mode.
 pub(crate) fn generated(values: &Values) -> Vec<(String, String)> {
     let secrets = contents::secrets(values).into_iter();

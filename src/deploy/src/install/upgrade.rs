@@ -18,6 +18,7 @@ use serde::Serialize;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
+use super::accounts;
 use super::kubectl::Kubectl;
 use super::router_switch::RouterSwitch;
 use crate::kubernetes::COMPONENT;
@@ -50,11 +51,15 @@ pub struct UpgradeOptions {
     force: bool,
 }
 
+/// Whether the directory is that of a site on hosts, rather than on Kubernetes.
+pub(super) fn is_on_hosts(dir: &std::path::Path) -> bool {
+    dir.join(hosts_yaml::FILE).exists() && !dir.join(quorate_yaml::FILE).exists()
+}
+
 impl UpgradeOptions {
     /// The options for a site on hosts; none for a site on Kubernetes.
     fn of_hosts(&self) -> Result<Option<hosts::upgrade::Options<'_>>, Problem> {
-        let has = |file: &str| self.dir.join(file).exists();
-        if !has(hosts_yaml::FILE) || has(quorate_yaml::FILE) {
+        if !is_on_hosts(&self.dir) {
             let misplaced = Problem::usage("--ssh-user and --force are for a site on hosts", "omit them");
             return (self.ssh_user.is_none() && !self.force)
                 .then_some(None)
@@ -168,17 +173,14 @@ pub fn run(console: Console, options: UpgradeOptions) -> LocalBoxFuture<'static,
                 secret.apply().await?;
             }
             let (traffic, others): (Vec<Value>, Vec<Value>) = others.into_iter().partition(routes_inference);
+            let (account_jobs, others): (Vec<Value>, Vec<Value>) = others.into_iter().partition(accounts::is_job);
             kubectl.apply(&others).await?;
             prepare_route(&kubectl, &traffic).await?;
-            roll(
-                console,
-                &kubectl,
-                &workloads,
-                Duration::from_secs(options.patience * 60),
-            )
-            .await?;
+            let patience = Duration::from_secs(options.patience * 60);
+            roll(console, &kubectl, &workloads, patience).await?;
             switch.finish(&kubectl).await?;
             kubectl.apply(&traffic).await?;
+            accounts::run_jobs(&kubectl, &account_jobs, patience).await?;
         }
         if console.json {
             console.document(&workloads)?;
@@ -231,7 +233,13 @@ pub(super) async fn roll(
             kubectl.apply(std::slice::from_ref(&workload.object)).await?;
         }
         // Also waits for an unchanged workload: an interrupted run may have applied it without waiting.
-        wait_for_rollout(&Kubectl::of(&workload.object), workload, stall_timeout, &mut progress).await?;
+        wait_for_rollout(
+            &Kubectl::of(&workload.object),
+            &workload.name,
+            stall_timeout,
+            &mut progress,
+        )
+        .await?;
         if is_changed {
             progress.milestone(format!("{}: all pods are new and ready", workload.name));
         }
@@ -352,14 +360,14 @@ fn is_generation_observed(set: &Value) -> bool {
     set["status"]["observedGeneration"] == set["metadata"]["generation"]
 }
 
-/// Waits for a rollout to complete. Fails if it makes no progress for `stall_timeout`.
-async fn wait_for_rollout(
+/// Waits for the rollout of `KIND/NAME` to complete. Fails if it makes no progress for `stall_timeout`.
+pub(super) async fn wait_for_rollout(
     kubectl: &Kubectl,
-    workload: &WorkloadUpgrade,
+    workload: &str,
     stall_timeout: Duration,
     progress: &mut Progress,
 ) -> anyhow::Result<()> {
-    let (kind, name) = workload.name.split_once('/').unwrap_or_default();
+    let (kind, name) = workload.split_once('/').unwrap_or_default();
     let (mut advanced_at, mut most) = (Instant::now(), None);
     loop {
         let set = kubectl.get(kind, name).await?.unwrap_or_default();
@@ -370,7 +378,7 @@ async fn wait_for_rollout(
         let Readiness {
             ready, desired: all, ..
         } = Readiness::of(&set);
-        let stage = format!("{}: {new} of {all} pods are new, {ready} are ready", workload.name);
+        let stage = format!("{workload}: {new} of {all} pods are new, {ready} are ready");
         if Some((new, ready)) > most {
             (advanced_at, most) = (Instant::now(), Some((new, ready)));
         }

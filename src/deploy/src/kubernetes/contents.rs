@@ -10,16 +10,18 @@ use super::seaweedfs::{accounts, tls};
 use super::secrets::job::VALUES_CONFIG_MAP;
 use super::tier::files_name;
 use super::{backup, platform, redis, routers};
-use crate::site::quorate_yaml::layout::files::{ADMIN_TOKEN, ADMIN_TOKENS, CA, PASSWORDS, RENEWAL_KEY};
+use crate::site::quorate_yaml::layout::files::{
+    ADMIN_TOKEN, ADMIN_TOKENS, CA, ID_SUFFIX, PASSWORDS, RENEWAL_KEY, ROTATIONS,
+};
 use crate::site::quorate_yaml::layout::{self, mariadb, seaweedfs, supervisors};
-use crate::site::quorate_yaml::{Backup, FILE, Seaweedfs, SecretStorage, Values};
+use crate::site::quorate_yaml::{Backup, FILE, LOCK_FILE, Seaweedfs, SecretStorage, Values};
 
 /// The ConfigMaps.
 pub(crate) fn configs(values: &Values) -> Vec<Generated> {
     let of = |names: Vec<String>| names.into_iter().map(|name| format!("config/{name}.yaml"));
     let mut configs = vec![Generated::new(supervisors::FILES, of(supervisors::names().collect()))];
     if values.secrets == SecretStorage::Cluster {
-        configs.push(Generated::new(VALUES_CONFIG_MAP, [FILE.to_owned()]));
+        configs.push(Generated::new(VALUES_CONFIG_MAP, [FILE, LOCK_FILE].map(str::to_owned)));
     }
     for servers in values.redis.iter() {
         configs.push(Generated::new(
@@ -47,10 +49,14 @@ pub(crate) fn secrets(values: &Values) -> Vec<Generated> {
     files.extend(values.renew_certificates.then(|| format!("secrets/{RENEWAL_KEY}")));
     files.extend([ADMIN_TOKEN, ADMIN_TOKENS].map(|name| format!("secrets/{name}")));
     files.extend(values.redis.iter().map(redis::password_entry));
+    files.push(ROTATIONS.to_owned());
     let mut secrets = vec![Generated::new(supervisors::FILES, files)];
     for servers in values.redis.iter() {
         let mut files = certificates(values, layout::redis::names(servers));
-        files.extend([layout::redis::PASSWORD, redis::LOGIN].map(|name| servers.secret_file(name)));
+        files.extend(
+            [layout::redis::PASSWORD, layout::redis::ROUTER_PASSWORD, redis::LOGIN]
+                .map(|name| servers.secret_file(name)),
+        );
         secrets.push(Generated::new(files_name(&servers.name), files));
     }
     secrets.extend(values.seaweedfs.iter().flat_map(|store| of_seaweedfs(values, store)));
@@ -58,6 +64,7 @@ pub(crate) fn secrets(values: &Values) -> Vec<Generated> {
         if let Some(database) = values.clusters.get(group) {
             let mut files = certificates(values, mariadb::names(group, database));
             files.extend(PASSWORDS.map(|account| format!("secrets/{group}/{account}")));
+            files.push(super::mariadb::rotated_file(group));
             secrets.push(Generated::new(files_name(group), files));
         }
         // The filers' sidecars use this Secret, and `quorate secrets share` copies it to other namespaces.
@@ -75,6 +82,7 @@ pub(crate) fn secrets(values: &Values) -> Vec<Generated> {
         secrets.push(Generated::new(Backup::FILES, files));
     }
     secrets.extend(platform::secrets(values));
+    secrets.extend(super::accounts::secrets(values));
     secrets
 }
 
@@ -91,6 +99,7 @@ fn of_seaweedfs(values: &Values, store: &Seaweedfs) -> [Generated; 2] {
         filers.extend([STORE, DATABASE, seaweedfs::PASSWORD]);
     }
     let keys = accounts::of(values, store).into_iter().map(|it| it.key_file);
+    let keys = keys.chain([store.secret_file(seaweedfs::KEY) + ID_SUFFIX]);
     let mut servers = certificates(values, [tls::certificate(store)]);
     servers.extend(store.tls.then(|| store.secret_file(tls::SECURITY)));
     [

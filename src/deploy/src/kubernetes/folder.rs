@@ -71,7 +71,7 @@ fn fill(dir: &Path, values: &Values) -> anyhow::Result<()> {
         let text = serde_saphyr::to_string(values).context("writing YAML")?;
         replace_private(&dir.join(FILE), format!("{VALUES_NOTE}{text}").as_bytes())?;
     }
-    let mut secrets = Files::default();
+    let mut secrets = Default::default();
     if values.secrets == SecretStorage::Folder {
         create_dir(&dir.join("secrets"))?;
         secrets = originals::ensure(dir, values)?;

@@ -46,6 +46,11 @@ pub(super) fn render(site: &Site, values: &Values, name: &str, files: &mut Files
     ])
 }
 
+/// The path of the file with a cluster's rotated passwords.
+pub(super) fn rotated_file(cluster: &str) -> String {
+    format!("secrets/{cluster}/{}", quorate_mariadb::rotated::FILE)
+}
+
 /// The content of the option file.
 fn options(database: &Database) -> String {
     let mut text = "[mariadbd]\n".to_owned();

@@ -18,7 +18,7 @@ use crate::redis_conf::{CACHE_AGENT_FLAGS, Environment, RedisConf, Tls};
 use crate::server_settings;
 use crate::site::quorate_yaml::layout::files::CA;
 use crate::site::quorate_yaml::layout::pods::{CONFIG, METRICS, SECRETS};
-use crate::site::quorate_yaml::layout::redis::{PASSWORD, PORT, addresses, names, peers};
+use crate::site::quorate_yaml::layout::redis::{PASSWORD, PORT, ROUTER_PASSWORD, addresses, names, peers};
 use crate::site::quorate_yaml::{Redis, Values};
 
 const BUS: u16 = 16_379;
@@ -30,7 +30,17 @@ const UNREACHABLE_DOMAINS: i32 = 100_000;
 /// File with the same password as `redis.conf` directives.
 pub(super) const LOGIN: &str = "redis-login.conf";
 
-/// Its password as `KEY=PATH`, for the Secrets of supervisors and routers.
+/// The routers' password as `KEY=PATH`.
+pub(super) fn router_password_entry(redis: &Redis) -> String {
+    let file = if redis.has_router_user() {
+        ROUTER_PASSWORD
+    } else {
+        PASSWORD
+    };
+    format!("{}={}", redis.router_password_key(), redis.secret_file(file))
+}
+
+/// The password of `default` as `KEY=PATH`, for the supervisors' Secret.
 pub(super) fn password_entry(redis: &Redis) -> String {
     format!("{}={}", redis.password_key(), redis.secret_file(PASSWORD))
 }

@@ -7,9 +7,12 @@ use serde_json::{Value, json};
 use self::bootstrap::DATABASE;
 use super::builders::{App, append, env, place, service_account, sidecar_hooks, value};
 use super::routers::sidecar;
-use super::workloads::{self, S3_KEY, secret_file};
+use super::workloads::{self, S3_KEY, S3_KEY_ID, secret_file};
+use crate::site::quorate_yaml::layout::files::OTHER_SUFFIX;
 pub(crate) use crate::site::quorate_yaml::layout::platform::REGISTRY as NAME;
-use crate::site::quorate_yaml::layout::platform::{DATABASE_PASSWORD, OPERATOR_TOKEN, SYNCER_TOKEN, originals};
+use crate::site::quorate_yaml::layout::platform::{
+    DATABASE_PASSWORD, OPERATOR_TOKEN, SYNCER_TOKEN, originals, secret_path,
+};
 use crate::site::quorate_yaml::layout::supervisors;
 use crate::site::quorate_yaml::platform::Platform;
 use crate::site::quorate_yaml::{Values, implied};
@@ -46,7 +49,8 @@ pub(super) fn objects(values: &Values, platform: &Platform) -> Vec<Value> {
 /// The files of its Secret.
 pub(super) fn secret_files(values: &Values, platform: &Platform) -> Vec<String> {
     let mut files = originals(values);
-    files.extend(workloads::s3_key_entry(values, platform, NAME));
+    files.extend([OPERATOR_TOKEN, SYNCER_TOKEN].map(|token| secret_path(token) + OTHER_SUFFIX));
+    files.extend(workloads::s3_key_entries(values, platform, NAME));
     files
 }
 
@@ -58,14 +62,19 @@ pub(super) fn urls(values: &Values, platform: &Platform) -> [String; 2] {
 
 fn config(values: &Values, platform: &Platform) -> Value {
     let token = |role: &str, key: &str| json!({"name": role, "role": role, "token_file": secret_file(key)});
+    let tokens = |suffix| {
+        [("operator", OPERATOR_TOKEN), ("syncer", SYNCER_TOKEN)]
+            .map(|(role, key)| token(role, &format!("{key}{suffix}")))
+    };
     json!({
         "listen": format!("0.0.0.0:{PORT}"),
         "mariadb": {"database": DATABASE, "user": DATABASE, "password_file": secret_file(DATABASE_PASSWORD)},
         "s3": {
             "endpoint": format!("http://127.0.0.1:{}", workloads::s3_port(values, platform)), "bucket": platform.registry.bucket,
-            "access_key": platform.s3_account(NAME), "secret_key_file": secret_file(S3_KEY),
+            "access_key": platform.s3_account(NAME), "access_key_file": secret_file(S3_KEY_ID),
+            "secret_key_file": secret_file(S3_KEY),
         },
         "status_url": supervisors::apis(values).first(),
-        "tokens": [token("operator", OPERATOR_TOKEN), token("syncer", SYNCER_TOKEN)],
+        "tokens": Vec::from_iter(["", OTHER_SUFFIX].into_iter().flat_map(tokens)),
     })
 }

@@ -8,7 +8,8 @@ use super::chart::{self, Generated};
 use super::files::{Files, NOTE, yaml};
 use super::routers::{self, component, services};
 use super::secrets::{self, certificates};
-use super::{addons, backup, contents, mariadb, platform, redis, seaweedfs, supervisors};
+use super::{accounts, addons, backup, contents, mariadb, platform, redis, seaweedfs, supervisors};
+use crate::secrets::SecretSet;
 use crate::site::Site;
 use crate::site::quorate_yaml::layout::files::ROUTER;
 use crate::site::quorate_yaml::layout::redis::PASSWORD;
@@ -18,10 +19,10 @@ use crate::site::quorate_yaml::{Backup, SecretStorage, Values};
 const NAMESPACE: &str = "namespace";
 
 /// The files that each run overwrites. With `secrets: cluster`, there are no `originals`.
-pub(super) fn files(site: &Site, values: &Values, originals: Files) -> anyhow::Result<Files> {
+pub(super) fn files(site: &Site, values: &Values, (originals, states): (Files, SecretSet)) -> anyhow::Result<Files> {
     let (mut files, mut secrets) = (Files::default(), originals);
     if values.secrets == SecretStorage::Folder {
-        files = secrets::render(values, &secrets)?;
+        files = secrets::render(values, &secrets, &states)?;
         secrets.0.extend(files.0.clone());
         files.put(".gitignore", "secrets/\nsidecar-*/\n");
     } else {
@@ -73,6 +74,7 @@ fn tier(site: &Site, values: &Values, files: &mut Files) -> anyhow::Result<Vec<(
     let mut shared = supervisors::render(site, values, files)?;
     shared.push(services::account());
     shared.extend(certificates::requests(values));
+    shared.extend(accounts::jobs(values));
     if values.secrets == SecretStorage::Cluster {
         shared.extend(secrets::job::objects(values, &contents::secrets(values)));
     }
@@ -132,8 +134,9 @@ fn kustomization(
         // Certificates, tokens and router settings are reloaded without a restart, which a hashed name would force.
         "generatorOptions": {"disableNameSuffixHash": true, "labels": labels("quorate")},
     });
-    if values.platform.is_some() {
-        // The field `namespace` would move the platform's objects into the tier's.
+    let has_foreign_accounts = values.accounts.values().any(|it| it.namespace.is_some());
+    if values.platform.is_some() || has_foreign_accounts {
+        // The field `namespace` would move the other namespaces' objects into the tier's.
         let transformer = json!({
             "apiVersion": "builtin", "kind": "NamespaceTransformer",
             "metadata": {"name": "tier", "namespace": values.namespace}, "unsetOnly": true,
@@ -166,7 +169,7 @@ mod tests {
     fn the_supervisors_get_notify_and_start_without_its_secret() {
         let settings = "{secrets: cluster, notify: {webhook: {url_file: /etc/quorate-notify/url}}}";
         let values: Values = serde_saphyr::from_str(settings).unwrap();
-        let files = files(&resolve::site(&values), &values, Files::default()).unwrap().0;
+        let files = files(&resolve::site(&values), &values, Default::default()).unwrap().0;
         let config: Value = serde_saphyr::from_str(&files["config/supervisor-2.yaml"]).unwrap();
         assert_eq!(config["notify"]["webhook"]["url_file"], "/etc/quorate-notify/url");
         let objects = serde_saphyr::from_multiple::<Value>(&files["supervisors.yaml"]).unwrap();
@@ -182,7 +185,7 @@ mod tests {
     fn every_role_gets_the_name_of_its_node_but_no_job_does() {
         let settings = "{secrets: cluster, redis: {}, seaweedfs: {}, backup: {claim: nfs}, platform: {route: true}}";
         let values: Values = serde_saphyr::from_str(settings).unwrap();
-        let files = files(&resolve::site(&values), &values, Files::default()).unwrap().0;
+        let files = files(&resolve::site(&values), &values, Default::default()).unwrap().0;
         let manifests = files
             .iter()
             .filter(|(path, text)| text.starts_with(NOTE) || path.ends_with("/patch.yaml"));

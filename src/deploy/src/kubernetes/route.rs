@@ -6,6 +6,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use k8s_openapi::api::core::v1::{Container, PodSpec, Probe, VolumeProjection};
+use quorate_api::rotation;
 use quorate_router::{InferenceServer, InferenceSide};
 use serde_json::{Value, json};
 
@@ -91,8 +92,11 @@ fn pod(values: &Values, group: &str) -> PodSpec {
     let mut config = VolumeProjection::default();
     NAME.clone_into(&mut config.config_map.get_or_insert_default().name);
     let ca = secret_source(&secret(group, true), [item(CA, CA)]);
+    // These routers have no password, but must report a rotation like all others, or it could not finish.
+    let mut rotations = secret_source(&secret(group, true), [item(rotation::FILE, rotation::FILE)]);
+    rotations.secret.get_or_insert_default().optional = Some(true);
     let volumes = vec![
-        projected_volume("config", None, vec![config, ca]),
+        projected_volume("config", None, vec![config, ca, rotations]),
         token_volume("token"),
         empty_dir("state"),
     ];

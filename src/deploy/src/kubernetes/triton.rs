@@ -34,7 +34,7 @@ pub(super) fn objects(values: &Values, platform: &Platform) -> Vec<Value> {
 pub(super) fn secret_files(values: &Values, platform: &Platform) -> Vec<String> {
     let mut files = Vec::from_iter(platform.has_registry().then(|| secret_path(SYNCER_TOKEN)));
     if platform.pools.values().any(|pool| pool.repository.is_some()) {
-        files.extend(workloads::s3_key_entry(values, platform, NAME));
+        files.extend(workloads::s3_key_entries(values, platform, NAME));
     }
     if platform.pools.values().any(TritonPool::uses_redis) {
         let cache = values.response_cache();

@@ -11,6 +11,7 @@ use super::builders::{
 };
 use super::monitoring;
 use super::seaweedfs::accounts;
+use crate::site::quorate_yaml::layout::files::ID_SUFFIX;
 pub(crate) use crate::site::quorate_yaml::layout::platform::{DATABASE_PASSWORD, OPERATOR_TOKEN, SYNCER_TOKEN};
 use crate::site::quorate_yaml::layout::pods::{CONFIG, SECRETS};
 use crate::site::quorate_yaml::layout::seaweedfs::KEY;
@@ -19,6 +20,8 @@ use crate::site::quorate_yaml::{Seaweedfs, Values, implied};
 
 /// Key of the S3 secret key in the Secrets of the registry and of Triton.
 pub(crate) const S3_KEY: &str = "s3";
+/// Key of its access key id, which changes with every rotation.
+pub(crate) const S3_KEY_ID: &str = "s3.id";
 /// Key of the response cache's password in Triton's Secret.
 pub(crate) const CACHE_PASSWORD: &str = "cache";
 /// Key of the configuration in a ConfigMap.
@@ -92,10 +95,12 @@ pub(super) fn s3_port(values: &Values, platform: &Platform) -> u16 {
     implied::store(values, platform).map_or(Seaweedfs::PORT, |store| store.port)
 }
 
-/// The secret key of a workload's S3 account, as `KEY=PATH`.
-pub(super) fn s3_key_entry(values: &Values, platform: &Platform, name: &str) -> Option<String> {
-    let store = implied::store(values, platform)?;
+/// The keys of a workload's S3 account, as `KEY=PATH`.
+pub(super) fn s3_key_entries(values: &Values, platform: &Platform, name: &str) -> Vec<String> {
+    let Some(store) = implied::store(values, platform) else {
+        return Vec::new();
+    };
     let own = accounts::of(values, store).into_iter().find(|it| it.name == name);
     let file = own.map_or_else(|| store.secret_file(KEY), |it| it.key_file);
-    Some(format!("{S3_KEY}={file}"))
+    vec![format!("{S3_KEY}={file}"), format!("{S3_KEY_ID}={file}{ID_SUFFIX}")]
 }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use quorate_agent::Sizes;
+use quorate_router::KeylessScripts;
 use quorate_supervisor::config::{RedisPolicy, RepairConfig};
 
 use super::members::Member;
@@ -59,6 +60,10 @@ pub struct RedisCluster {
     pub has_tls: bool,
     /// Whether the servers require a password.
     pub has_password: bool,
+    /// Whether routers log in as [`RedisCluster::ROUTER_USER`] instead of `default`.
+    pub has_router_user: bool,
+    /// What routers do with a script that declares no keys.
+    pub keyless_scripts: KeylessScripts,
 }
 
 /// A SeaweedFS cluster.
@@ -80,6 +85,11 @@ pub struct SeaweedfsCluster {
     pub has_tls: bool,
     /// Whether the content of objects uses it too.
     pub encrypts_content: bool,
+}
+
+impl RedisCluster {
+    /// An ACL user that can read the topology, but no key.
+    pub const ROUTER_USER: &str = "quorate-router";
 }
 
 impl MariadbCluster {

@@ -9,6 +9,7 @@ use std::{fs, io};
 
 use anyhow::Context as _;
 use quorate_output::{Exit, Problem};
+use quorate_router::KeylessScripts;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -42,6 +43,9 @@ pub(crate) struct Lock {
     /// Whether `quorate init` has generated a backup key. A new one could not read the repository.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_backup_key: bool,
+    /// Whether the site has ever declared an account. The task that locks removed ones must then stay.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_accounts: bool,
     /// The last line of the file, so that a truncated file is refused. Zero if it was not read from a file.
     pub(super) format: u32,
 }
@@ -52,6 +56,23 @@ pub(crate) struct RedisLock {
     /// Kubernetes cannot change the size in a claim template.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) disk_size: Option<String>,
+    /// Whether `keyless_scripts` is `guard`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) guards_scripts: bool,
+    /// Whether routers have an ACL user of their own. The servers of release 0.3.0 and older lack it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) router_user: bool,
+}
+
+impl RedisLock {
+    /// The default of `keyless_scripts` for a cluster with this lock, or for a new one.
+    pub(crate) fn keyless_scripts(installed: Option<&Self>) -> KeylessScripts {
+        if installed.is_none_or(|it| it.guards_scripts) {
+            KeylessScripts::Guard
+        } else {
+            KeylessScripts::Allow
+        }
+    }
 }
 
 /// Each flag is false for a cluster that predates it.

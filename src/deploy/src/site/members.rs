@@ -166,7 +166,8 @@ impl Router {
     }
 }
 
-fn reachable(listener: SocketAddr) -> SocketAddr {
+/// The address at which a process on the same host reaches a listener.
+pub(crate) fn reachable(listener: SocketAddr) -> SocketAddr {
     if listener.ip().is_unspecified() {
         (Ipv4Addr::LOCALHOST, listener.port()).into()
     } else {

@@ -1,5 +1,6 @@
 //! The settings in `quorate.yaml`, from which the Kubernetes manifests are generated.
 
+pub(crate) mod accounts;
 mod backup;
 mod check;
 mod composition;

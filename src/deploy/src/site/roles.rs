@@ -159,6 +159,8 @@ fn redis_side(site: &Site, member: &Member, listener: &RedisListener) -> anyhow:
     Ok(RedisSide {
         cache: listener.cache,
         durability: listener.durability,
+        keyless_scripts: cluster.keyless_scripts,
+        user: cluster.has_router_user.then(|| RedisCluster::ROUTER_USER.to_owned()),
         password_file: redis_password(cluster, member)?,
         tls: cluster.has_tls.then(|| redis_tls(&member.tls)),
         ..RedisSide::with_defaults(cluster.servers.clone(), listener.listen)

@@ -1,11 +1,14 @@
 //! The steps of `restore --new-tier` that run before the tier starts.
 
+use std::path::{Path, PathBuf};
+
 use quorate_agent::Config as AgentConfig;
 use quorate_backup::mariadb::archive::{self, Target};
 use quorate_backup::repository::{Kind, Lineage};
 use quorate_backup::{inspect, new_tier, rfc3339};
 use quorate_deploy::config::read_checked;
 use quorate_deploy::restore::{datadir, has_data, seed_node};
+use quorate_deploy::secrets::revoked_later;
 use quorate_output::{Console, Exit, Problem, Progress};
 use serde::Serialize;
 use serde_json::json;
@@ -53,7 +56,12 @@ pub(super) async fn prepare(console: Console, options: &RestoreOptions) -> anyho
     if let Some(into) = &options.step.files_to {
         let files = new_tier::files(&lineage, options.to_time, into, options.overwrite).await?;
         let lines = Vec::from_iter(files.iter().map(|path| path.display().to_string()));
-        return print(console, &json!({"lineage": lineage.id(), "files": files}), &lines);
+        let revoked = Box::pin(revoked_secrets(console, &lineage, into, &files)).await?;
+        return print(
+            console,
+            &json!({"lineage": lineage.id(), "files": files, "revoked_secrets": revoked}),
+            &lines,
+        );
     }
     let agent = agent.ok_or_else(|| {
         Problem::usage(
@@ -77,6 +85,33 @@ pub(super) async fn prepare(console: Console, options: &RestoreOptions) -> anyho
         lineage.id()
     ));
     print(console, &seeded, &lines)
+}
+
+/// Warns that the restored `files` have the secrets of their time, and returns those that a later backup has replaced.
+async fn revoked_secrets(
+    console: Console,
+    lineage: &Lineage,
+    into: &Path,
+    files: &[PathBuf],
+) -> anyhow::Result<Vec<String>> {
+    if !files.iter().any(|it| it.starts_with(into.join("secrets"))) {
+        return Ok(Vec::new());
+    }
+    let latest = tempfile::tempdir_in(into)?;
+    // The newest backup may be damaged, and that may be why an older one is restored.
+    let latest_files = new_tier::files(lineage, None, latest.path(), false)
+        .await
+        .unwrap_or_default();
+    let revoked = revoked_later(into, latest.path(), &latest_files)?;
+    console.remark(match revoked.join(" ") {
+        names if names.is_empty() => "these secrets are those of the backup. Rotate again any that was replaced after it".to_owned(),
+        names => format!(
+            "warning: these secrets were replaced after the backup, and their revoked values will work again: {names}. Once the \
+             tier is up, run `quorate secrets rotate {} {names}`",
+            into.display()
+        ),
+    });
+    Ok(revoked)
 }
 
 async fn dry_run(lineage: &Lineage, options: &RestoreOptions, target: Target) -> anyhow::Result<Vec<String>> {

@@ -28,7 +28,7 @@ const ORDER: [(&str, Service, Option<HostedRole>); 8] = [
 pub(super) const MASTER: &str = "quorate-seaweedfs-master";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(super) struct Restart {
+pub(crate) struct Restart {
     pub(super) host: String,
     pub(super) unit: String,
     #[serde(skip)]

@@ -40,6 +40,14 @@ impl Remote<'_> {
         self.run(INSTALL, &packed, "correct that, and repeat the command").await
     }
 
+    /// Applies the plan of the declared accounts through this host's router.
+    pub(super) async fn apply_accounts(&self, plan: &str) -> anyhow::Result<()> {
+        let patience = self.limit.as_secs() / 2;
+        let command = format!("/usr/bin/quorate secrets apply-accounts --patience={patience} -");
+        self.run(&command, plan.as_bytes(), "correct that, and repeat the command")
+            .await
+    }
+
     /// `unit` must be one of the generated names.
     pub(super) async fn systemctl(&self, verb: &'static str, unit: &str) -> anyhow::Result<()> {
         let remedy = format!("see `journalctl -u {unit}` there, and repeat the command");

@@ -12,8 +12,12 @@ use crate::install::secret_storage;
 use crate::kubernetes::COMPONENT;
 use crate::kubernetes::PART_OF;
 use crate::kubernetes::inspect;
-use crate::kubernetes::workloads::{CACHE_PASSWORD, DATABASE_PASSWORD, OPERATOR_TOKEN, S3_KEY, SYNCER_TOKEN};
+use crate::kubernetes::workloads::{
+    CACHE_PASSWORD, DATABASE_PASSWORD, OPERATOR_TOKEN, S3_KEY, S3_KEY_ID, SYNCER_TOKEN,
+};
 use crate::kubernetes::{registry, triton};
+use crate::site::quorate_yaml::layout::files::OTHER_SUFFIX;
+use crate::site::quorate_yaml::layout::redis::ROUTER_PASSWORD;
 use crate::site::quorate_yaml::{SecretStorage, Values};
 
 /// Fails if the manifests do not match the running deployment. If Helm installed the tier, adds its ownership metadata
@@ -35,6 +39,7 @@ pub(crate) async fn prepare(kubectl: &Kubectl, values: &Values, objects: &mut [V
             return Err(Problem::new(why, remedy).exiting(Exit::Refused).into());
         }
     }
+    refuse_early_router_user(kubectl, values).await?;
     for name in ["meta.helm.sh/release-name", "meta.helm.sh/release-namespace"] {
         let Some(value) = present.iter().find_map(|it| it["metadata"]["annotations"].get(name)) else {
             continue;
@@ -42,6 +47,22 @@ pub(crate) async fn prepare(kubectl: &Kubectl, values: &Values, objects: &mut [V
         for object in &mut *objects {
             object["metadata"]["annotations"][name] = value.clone();
             object["metadata"]["labels"]["app.kubernetes.io/managed-by"] = "Helm".into();
+        }
+    }
+    Ok(())
+}
+
+/// Routers restart before the Redis servers, and could not log in as a user that those do not have yet.
+async fn refuse_early_router_user(kubectl: &Kubectl, values: &Values) -> anyhow::Result<()> {
+    for redis in values.redis.iter().filter(|it| it.has_router_user()) {
+        let live = kubectl.get("secret", &format!("quorate-{}", redis.name)).await?;
+        if live.is_some_and(|it| it["data"][ROUTER_PASSWORD].is_null()) {
+            let why = format!(
+                "the servers of the Redis cluster `{}` have no user for routers yet",
+                redis.name
+            );
+            let remedy = "set `router_user: false` for it in quorate.yaml, and upgrade. Then you can set it to true";
+            return Err(Problem::new(why, remedy).exiting(Exit::Refused).into());
         }
     }
     Ok(())
@@ -85,13 +106,14 @@ fn is_foreign(live: &Value) -> bool {
             .map(|(key, _)| key.as_str()),
     );
     // A lone `token` is common elsewhere, and no generated Secret has only that.
-    let generated = live["kind"] == "Secret" && keys != [OPERATOR_TOKEN] && keys.iter().all(|key| known.contains(key));
+    let is_known = |key: &&str| *key == S3_KEY_ID || known.contains(&key.trim_end_matches(OTHER_SUFFIX));
+    let generated = live["kind"] == "Secret" && keys != [OPERATOR_TOKEN] && keys.iter().all(is_known);
     !inspect::is_ours(live) && !generated
 }
 
 /// With `secrets: cluster`, returns the Secret changes that the tier's Job would make. Applying them first ensures that
 /// no new pod starts with outdated Secrets. Fails if the tier's root CA is neither in the cluster nor in the folder.
-pub(super) async fn secrets(
+pub(crate) async fn secrets(
     kubectl: &Kubectl,
     dir: &Path,
     values: &Values,

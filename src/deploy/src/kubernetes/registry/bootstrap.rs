@@ -14,7 +14,7 @@ use crate::site::quorate_yaml::layout::platform::{DATABASE_PASSWORD, REGISTRY, o
 use crate::site::quorate_yaml::platform::Platform;
 
 /// The name of the database and of its account.
-pub(super) const DATABASE: &str = "model_registry";
+pub(crate) const DATABASE: &str = "model_registry";
 const SECRET: &str = "quorate-model-registry";
 const SCRIPT: &str = "database.sql";
 

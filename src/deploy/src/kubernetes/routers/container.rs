@@ -10,7 +10,7 @@ use crate::kubernetes::builders::{
 };
 use crate::kubernetes::{redis, tier};
 use crate::site::quorate_yaml::Values;
-use crate::site::quorate_yaml::layout::files::{CA, ROUTER};
+use crate::site::quorate_yaml::layout::files::{CA, ROTATIONS, ROUTER};
 use crate::site::quorate_yaml::layout::routers::{
     ADMIN, AUDIENCE, CONFIG_DIR, RUN, SPOOL, TOKEN, TOKEN_DIR, cache, suffix,
 };
@@ -31,9 +31,9 @@ pub(crate) fn secret(group: &str, is_sidecar: bool) -> String {
 
 /// The secret files that a router needs, as `PATH` or `KEY=PATH`.
 pub(crate) fn credentials(values: &Values, group: &str) -> Vec<String> {
-    let mut files = vec![format!("secrets/{CA}")];
+    let mut files = vec![format!("secrets/{CA}"), ROTATIONS.to_owned()];
     files.extend(values.clusters.get(group).map(|_| format!("secrets/{group}/{ROUTER}")));
-    files.extend(values.redis.iter().map(redis::password_entry));
+    files.extend(values.redis.iter().map(redis::router_password_entry));
     files
 }
 

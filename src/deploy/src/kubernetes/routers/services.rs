@@ -105,7 +105,7 @@ fn engine_services(values: &Values, app: App<'_>) -> (Vec<ContainerPort>, Vec<Se
         services.push(app.service_with_targets(&redis.name, &ports));
     }
     for store in values.seaweedfs.iter() {
-        let name = if store.has_default_name() { "s3" } else { &store.name };
+        let name = store.service();
         let target = expose("s3", store.port, Seaweedfs::PORT);
         services.push(app.service_with_targets(name, &[("s3", Seaweedfs::PORT, &target)]));
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::site::accounts::is_at;
 use crate::site::quorate_yaml::implied;
 use crate::site::quorate_yaml::layout::platform::{REGISTRY, TRITON};
 use crate::site::quorate_yaml::platform::TritonPool;
@@ -38,5 +39,15 @@ pub(crate) fn of(values: &Values, store: &Seaweedfs) -> Vec<Account> {
             actions,
             key_file: store.secret_file(&format!("s3.{name}")),
         })
+        .collect()
+}
+
+/// The buckets of each declared account in `store`: those that it may write, and those that it may only read.
+pub(super) fn declared(values: &Values, store: &Seaweedfs) -> Vec<(String, [Vec<String>; 2])> {
+    let accounts = values
+        .declared_accounts()
+        .filter(|it| is_at(it.s3.as_ref(), &store.name));
+    accounts
+        .map(|it| (it.name, [it.rights.buckets, it.rights.read_buckets]))
         .collect()
 }

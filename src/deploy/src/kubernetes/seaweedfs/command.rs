@@ -29,7 +29,7 @@ pub(super) fn server(values: &Values, config: &Seaweedfs, kind: Kind) -> Vec<Str
 pub(super) fn gateway(values: &Values, config: &Seaweedfs) -> Vec<String> {
     let mut command = agent(config, Kind::Filer);
     command.push(format!("--master={}", masters(values, config).join(",")));
-    if !accounts::of(values, config).is_empty() {
+    if !accounts::of(values, config).is_empty() || values.has_accounts {
         // With Helm or Argo CD, the new pod can start before the Job has updated the Secret.
         command.push(format!("--restart-for={}/{IDENTITIES}", secrets::DIR));
     }
@@ -111,7 +111,11 @@ fn flags(values: &Values, config: &Seaweedfs, kind: Kind) -> Vec<String> {
         }),
         Kind::Filer => {
             let identities = &format!("{}/{IDENTITIES}", secrets::DIR);
-            let gateway = weed::Gateway { port: S3, identities };
+            let gateway = weed::Gateway {
+                port: S3,
+                identities,
+                has_policies: !accounts::declared(values, config).is_empty(),
+            };
             [weed::Filer { port, masters }.flags(), gateway.flags(GATEWAY)].concat()
         }
     };

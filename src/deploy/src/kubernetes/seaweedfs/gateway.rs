@@ -28,8 +28,13 @@ pub(super) fn add(template: &mut PodTemplateSpec, values: &Values, config: &Seaw
     annotate(template, HOSTS, &format!("127.0.0.1 localhost {}\n", names.join(" ")));
     // A gateway reads its accounts only at start.
     let accounts = accounts::of(values, config);
-    if !accounts.is_empty() {
-        annotate(template, SETTINGS, &digest(&value(&accounts).to_string()));
+    let declared = String::from_iter(
+        accounts::declared(values, config)
+            .iter()
+            .map(|it| value(it).to_string()),
+    );
+    if !accounts.is_empty() || !declared.is_empty() {
+        annotate(template, SETTINGS, &digest(&(value(&accounts).to_string() + &declared)));
     }
     let mut hosts = volume("s3-hosts");
     hosts.downward_api.get_or_insert_default().items = Some(vec![DownwardAPIVolumeFile {

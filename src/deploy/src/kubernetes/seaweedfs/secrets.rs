@@ -4,11 +4,13 @@ use k8s_openapi::api::core::v1::Volume;
 use quorate_seaweedfs::store::{self, SCHEMA, schema_of};
 
 use super::{accounts, tls};
-use crate::credentials::{s3_credentials, s3_identities, s3_identity};
+use crate::credentials::S3_ADMIN;
 use crate::kubernetes::builders::{PRIVATE, item, projected_volume, secret_source, secret_volume};
 use crate::kubernetes::files::Files;
 use crate::kubernetes::tier::files_name;
+use crate::secrets::{SecretSet, s3};
 use crate::site::quorate_yaml::layout::backup::S3_CREDENTIALS;
+use crate::site::quorate_yaml::layout::files::ID_SUFFIX;
 use crate::site::quorate_yaml::layout::routers::TUNNEL;
 use crate::site::quorate_yaml::layout::seaweedfs::{KEY, PASSWORD};
 use crate::site::quorate_yaml::{Seaweedfs, Values};
@@ -23,7 +25,7 @@ pub(crate) const DATABASE: &str = "database.sql";
 pub(crate) const IDENTITIES: &str = "s3.json";
 
 /// The name of the store's database and of its account.
-pub(super) fn schema(config: &Seaweedfs) -> String {
+pub(crate) fn schema(config: &Seaweedfs) -> String {
     if config.has_default_name() {
         SCHEMA.to_owned()
     } else {
@@ -32,21 +34,32 @@ pub(super) fn schema(config: &Seaweedfs) -> String {
 }
 
 /// Adds the derived files to `files`.
-pub(crate) fn render(values: &Values, config: &Seaweedfs, originals: &Files, files: &mut Files) -> anyhow::Result<()> {
-    let secret = |name| originals.text(&config.secret_file(name)).map(str::trim);
-    let (schema, password, key) = (schema(config), secret(PASSWORD)?, secret(KEY)?);
+pub(crate) fn render(
+    values: &Values,
+    config: &Seaweedfs,
+    secrets: &SecretSet,
+    files: &mut Files,
+) -> anyhow::Result<()> {
+    let (key_file, schema) = (config.secret_file(KEY), schema(config));
+    let (password, key) = (
+        secrets.state(&config.secret_file(PASSWORD))?.current().value(),
+        secrets.state(&key_file)?,
+    );
+    files.put(key_file + ID_SUFFIX, s3::access_key(S3_ADMIN, key.current()));
     let mut others = Vec::new();
     for account in accounts::of(values, config) {
-        let key = originals.text(&account.key_file)?.trim();
-        others.push(s3_identity(account.name, key, &account.actions));
+        let (name, state) = (account.name, secrets.state(&account.key_file)?);
+        files.put(account.key_file + ID_SUFFIX, s3::access_key(name, state.current()));
+        let actions = serde_json::json!(account.actions);
+        others.push(s3::Identity { name, state, actions });
     }
     let mut put = |name, text| files.put(config.secret_file(name), text);
     put(STORE, store::settings(&schema, "127.0.0.1", TUNNEL, password));
     put(DATABASE, store::database(&schema, password));
-    put(IDENTITIES, serde_json::to_string_pretty(&s3_identities(key, others))?);
+    put(IDENTITIES, s3::identities(secrets, &config.name, key, others)?);
     put(tls::SECURITY, tls::security(config));
     if values.backup.is_some() {
-        put(S3_CREDENTIALS, s3_credentials(key));
+        put(S3_CREDENTIALS, s3::admin_credentials(key));
     }
     Ok(())
 }

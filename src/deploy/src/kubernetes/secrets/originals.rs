@@ -6,16 +6,16 @@ use std::path::Path;
 use anyhow::Context as _;
 use quorate_api::pki::{Authority, CA_CERT, CA_KEY, ROUTERS_CERT, ROUTERS_KEY, RouterAuthority};
 
+use super::catalogue;
 use super::certificates::subjects;
-use crate::credentials::{self, admin_token, issue};
+use crate::credentials::issue;
 use crate::kubernetes::files::Files;
-use crate::kubernetes::seaweedfs::accounts;
+use crate::secrets::SecretSet;
 use crate::site::quorate_yaml::Values;
-use crate::site::quorate_yaml::layout::files::{ADMIN_TOKEN, ADMIN_TOKENS, PASSWORDS, ROUTER};
-use crate::site::quorate_yaml::layout::{platform, redis, seaweedfs};
 
-/// Generates those that are missing in the tier's folder `dir`. Returns the ones from which other files are rendered.
-pub(crate) fn ensure(dir: &Path, values: &Values) -> anyhow::Result<Files> {
+/// Generates those that are missing in the tier's folder `dir`. Returns the files from which others are rendered,
+/// and the states of the secrets among them.
+pub(crate) fn ensure(dir: &Path, values: &Values) -> anyhow::Result<(Files, SecretSet)> {
     let (secrets, pki) = (dir.join("secrets"), dir.join("secrets/pki"));
     if !pki.join(CA_KEY).exists() {
         Authority::create(&pki, "Quorate").context("making the root certificate")?;
@@ -35,27 +35,9 @@ pub(crate) fn ensure(dir: &Path, values: &Values) -> anyhow::Result<Files> {
     if values.cert_manager.is_none() {
         subjects(values).iter().try_for_each(|holder| issue(&pki, holder))?;
     }
-    let generate = |name: &str| {
-        let path = dir.join(name);
-        let parent = path.parent().unwrap_or(dir);
-        fs::create_dir_all(parent).with_context(|| format!("making `{}`", parent.display()))?;
-        credentials::ensure(&path)
-    };
-    for cluster in values.clusters.keys() {
-        for account in PASSWORDS {
-            generate(&format!("secrets/{cluster}/{account}"))?;
-        }
-        read(format!("secrets/{cluster}/{ROUTER}"))?;
+    let secrets = SecretSet::open(&secrets, catalogue::entries(values))?;
+    for (entry, _) in secrets.iter() {
+        read(format!("secrets/{}", entry.name))?;
     }
-    let mut passwords = Vec::from_iter(values.redis.iter().map(|it| it.secret_file(redis::PASSWORD)));
-    for store in values.seaweedfs.iter() {
-        passwords.extend([seaweedfs::PASSWORD, seaweedfs::KEY].map(|name| store.secret_file(name)));
-        passwords.extend(accounts::of(values, store).into_iter().map(|it| it.key_file));
-    }
-    for name in passwords.into_iter().chain(platform::originals(values)) {
-        generate(&name)?;
-        read(name)?;
-    }
-    admin_token(&secrets.join(ADMIN_TOKEN), &secrets.join(ADMIN_TOKENS))?;
-    Ok(files)
+    Ok((files, secrets))
 }

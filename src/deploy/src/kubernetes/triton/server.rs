@@ -7,7 +7,7 @@ use super::syncer;
 use crate::kubernetes::builders::{
     self, env, hooks, http_probe, mount, ports, quantities, read_only, secret_env, words,
 };
-use crate::kubernetes::workloads::{self, CACHE_PASSWORD, S3_KEY};
+use crate::kubernetes::workloads::{self, CACHE_PASSWORD, S3_KEY, S3_KEY_ID};
 use crate::site::quorate_yaml::layout::platform::{TRITON, TRITON_PORTS};
 use crate::site::quorate_yaml::platform::{Platform, ResponseCache, TritonPool};
 use crate::site::quorate_yaml::{Redis, Values};
@@ -30,7 +30,7 @@ pub(super) fn container(values: &Values, platform: &Platform, pool: &TritonPool)
     Container {
         command: Some(command(pool)),
         args: Some([repository, cache_options(values, pool), pool.args.clone()].concat()),
-        env: Some(environment(platform, pool)),
+        env: Some(environment(pool)),
         ports: Some(ports(&TRITON_PORTS)),
         // Triton listens once it has loaded its models. If it found no repository, it stays up but never becomes live, and the liveness
         // probe must restart it.
@@ -126,7 +126,7 @@ fn cache_options(values: &Values, pool: &TritonPool) -> Vec<String> {
         .collect()
 }
 
-fn environment(platform: &Platform, pool: &TritonPool) -> Vec<EnvVar> {
+fn environment(pool: &TritonPool) -> Vec<EnvVar> {
     let mut variables = vec![
         // Otherwise the AWS SDK calls the cloud metadata address.
         env("AWS_EC2_METADATA_DISABLED", "true"),
@@ -137,7 +137,7 @@ fn environment(platform: &Platform, pool: &TritonPool) -> Vec<EnvVar> {
     if pool.repository.is_some() {
         variables.extend([
             env("AWS_DEFAULT_REGION", "us-east-1"),
-            env("AWS_ACCESS_KEY_ID", platform.s3_account(TRITON)),
+            secret_env("AWS_ACCESS_KEY_ID", TRITON, S3_KEY_ID),
             secret_env("AWS_SECRET_ACCESS_KEY", TRITON, S3_KEY),
         ]);
     }

@@ -24,9 +24,14 @@ pub(crate) struct Input {
 /// Reads and checks the input. It may remove only the clusters in `removed` from an existing site.
 pub(crate) fn read(dir: &Path, removed: &[String]) -> anyhow::Result<Input> {
     let path = dir.join(FILE);
-    let settings = read_settings(&path)?;
+    let mut settings = read_settings(&path)?;
+    let installed = check_removals(dir, &lock(&settings), removed, FILE, "undo that edit")?;
+    settings.has_accounts = installed.has_accounts || !settings.accounts.is_empty();
+    if let Some(redis) = &mut settings.redis {
+        let locked = RedisLock::keyless_scripts(installed.redis.get(Settings::REDIS));
+        redis.keyless_scripts.get_or_insert(locked);
+    }
     let lock = lock(&settings);
-    let installed = check_removals(dir, &lock, removed, FILE, "undo that edit")?;
     check_secrets(dir, &installed, &lock)?;
     Ok(Input {
         settings,
@@ -106,7 +111,10 @@ fn lock(settings: &Settings) -> Lock {
         default_policy: true,
         ..SeaweedfsLock::default()
     };
-    let redis = settings.redis.as_ref().map(|_| Settings::REDIS.to_owned());
+    let redis = settings.redis.as_ref().map(|it| RedisLock {
+        guards_scripts: it.keyless_scripts == Some(quorate_router::KeylessScripts::Guard),
+        ..RedisLock::default()
+    });
     let seaweedfs = settings
         .seaweedfs
         .as_ref()
@@ -114,9 +122,10 @@ fn lock(settings: &Settings) -> Lock {
     Lock {
         tier: settings.tier(),
         mariadb: settings.mariadb.iter().map(|_| settings.name.clone()).collect(),
-        redis: redis.map(|name| (name, RedisLock::default())).into_iter().collect(),
+        redis: redis.map(|it| (Settings::REDIS.to_owned(), it)).into_iter().collect(),
         seaweedfs: seaweedfs.into_iter().collect(),
         has_backup_key: settings.backup.is_some(),
+        has_accounts: settings.has_accounts,
         ..Lock::default()
     }
 }

@@ -13,6 +13,7 @@ use quorate_supervisor::config::{ListenConfig, PeerConfig, RaftProfile, RepairCo
 use super::names;
 use super::ports::{API, FILER, GATEWAY, LINK, MASTER, PROXY, RAFT, REDIS_SERVERS};
 use super::settings::{Backup, FILE, LOCK_FILE, Mariadb, Settings, server_id};
+use crate::site::accounts::{Account, Endpoint};
 use crate::site::{
     self, MariadbCluster, MariadbNode, Member, RedisCluster, RedisListener, Router, S3Listener, SeaweedfsCluster,
     Secret, Site, Supervisor, roles,
@@ -39,6 +40,8 @@ pub(crate) fn site(settings: &Settings, has_backup_ca: bool) -> Site {
             repair: RepairConfig::Automatic,
             has_tls: true,
             has_password: true,
+            has_router_user: false,
+            keyless_scripts: it.keyless_scripts.unwrap_or_default(),
         }
     });
     let seaweedfs = settings.seaweedfs.iter().map(|it| SeaweedfsCluster {
@@ -159,15 +162,36 @@ fn mariadb(settings: &Settings, mariadb: &Mariadb) -> MariadbCluster {
     }
 }
 
-fn router(settings: &Settings, host: &str) -> Router {
-    // The other components of the host must follow a listener that `router` moves.
-    let listener = |section: &str, key: &str, standard: u16| -> SocketAddr {
-        let given = settings
-            .router
-            .get(section)
-            .and_then(|it| it[key].as_str()?.parse().ok());
-        given.unwrap_or_else(|| settings.loopback(standard))
+/// A router's listener. The other components of its host must follow one that `router` moves.
+fn listener(settings: &Settings, section: &str, key: &str, standard: u16) -> SocketAddr {
+    let given = settings
+        .router
+        .get(section)
+        .and_then(|it| it[key].as_str()?.parse().ok());
+    given.unwrap_or_else(|| settings.loopback(standard))
+}
+
+/// Where a process reaches MariaDB, Redis and S3 through the router of its host.
+pub(crate) fn endpoints(settings: &Settings, (mariadb_key, mariadb_port): (&str, u16)) -> [Option<Endpoint>; 3] {
+    let at = |cluster: &str, section, key, port| Endpoint {
+        cluster: cluster.to_owned(),
+        address: site::reachable(listener(settings, section, key, port)).to_string(),
     };
+    [
+        (settings.mariadb.as_ref()).map(|_| at(&settings.name, "listen", mariadb_key, mariadb_port)),
+        (settings.redis.as_ref()).map(|_| at(Settings::REDIS, "redis", "listen", 6379)),
+        (settings.seaweedfs.as_ref()).map(|_| at(Settings::SEAWEEDFS, "s3", "listen", 8333)),
+    ]
+}
+
+/// The declared accounts.
+pub(crate) fn accounts(settings: &Settings) -> impl Iterator<Item = Account> {
+    let declared = settings.accounts.iter();
+    declared.map(|(name, rights)| Account::new(name, rights, endpoints(settings, ("rw", 3306))))
+}
+
+fn router(settings: &Settings, host: &str) -> Router {
+    let listener = |section, key, standard| listener(settings, section, key, standard);
     let mut listen = Listen {
         admin: Some(settings.any(9105)),
         ..Listen::default()

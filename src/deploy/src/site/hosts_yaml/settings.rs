@@ -45,6 +45,12 @@ pub struct Settings {
     pub(crate) seaweedfs: Option<Seaweedfs>,
     /// Backups of all clusters.
     pub(crate) backup: Option<Backup>,
+    /// The applications' accounts, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) accounts: crate::site::accounts::Declarations,
+    /// Whether the site has or had accounts, from the lock file.
+    #[serde(skip)]
+    pub(crate) has_accounts: bool,
     /// Who is told about failures. Put the files that it names on every supervisor's host, readable by the user `quorate`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) notify: Option<quorate_supervisor::config::NotifyConfig>,
@@ -84,6 +90,10 @@ pub(crate) struct Redis {
     /// `replicated`: routers acknowledge a write only once a replica has it.
     #[serde(default)]
     pub(crate) durability: quorate_router::Durability,
+    /// What routers do with a script that declares no keys. Unless set: `guard` for a new cluster, and else what
+    /// `hosts.lock` records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) keyless_scripts: Option<quorate_router::KeylessScripts>,
     /// Directives of `redis.conf`.
     #[serde(default)]
     pub(crate) settings: BTreeMap<String, String>,
@@ -175,12 +185,20 @@ impl Settings {
         self.seaweedfs.as_ref().and(self.mariadb.as_ref())?.hosts.first()
     }
 
+    /// The host that creates the declared accounts when it is installed. It has the administrators' passwords anyway.
+    pub(crate) fn accounts_host(&self) -> Option<&String> {
+        let of_mariadb = self.mariadb.iter().flat_map(|it| &it.hosts);
+        let mut hosts = of_mariadb.chain(self.redis.iter().flat_map(|it| &it.hosts));
+        hosts.next().filter(|_| self.has_accounts)
+    }
+
     /// Whether an application or another component on `host` needs a router.
     pub(crate) fn has_router(&self, host: &str) -> bool {
         self.routers
             .iter()
             .chain(self.seaweedfs.iter().flat_map(Seaweedfs::filers))
             .chain(self.store_host())
+            .chain(self.accounts_host())
             .chain(self.backup.iter().map(|backup| &backup.host))
             .any(|it| it == host)
     }

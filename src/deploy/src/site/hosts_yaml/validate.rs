@@ -61,7 +61,25 @@ pub(crate) fn validate(settings: &Settings) -> Result<(), Problem> {
     host_list(settings, "supervisors", &settings.supervisors, 3..=3)?;
     host_list(settings, "routers", &settings.routers, 1..=1000)?;
     engines(settings)?;
+    accounts(settings)?;
     settings.backup.iter().try_for_each(|it| worker(settings, it))
+}
+
+fn accounts(settings: &Settings) -> Result<(), Problem> {
+    let has_engines = [
+        settings.mariadb.is_some(),
+        settings.redis.is_some(),
+        settings.seaweedfs.is_some(),
+    ];
+    crate::site::accounts::check(&settings.accounts, has_engines).map_err(|(what, remedy)| invalid(what, remedy))?;
+    let mut accounts = settings.accounts.iter();
+    match accounts.find(|(_, it)| it.namespace.is_some() || it.sidecar.is_some() || !it.clusters.is_empty()) {
+        Some((name, _)) => Err(invalid(
+            format!("accounts.{name} has a key for Kubernetes"),
+            "remove `namespace`, `sidecar` and `clusters`",
+        )),
+        None => Ok(()),
+    }
 }
 
 fn engines(settings: &Settings) -> Result<(), Problem> {

@@ -34,6 +34,7 @@ impl Values {
         self.check_pods()?;
         self.check_addons()?;
         self.check_tuning()?;
+        self.check_accounts()?;
         if let Some(problem) = self.notify.as_ref().and_then(|it| it.check().err()) {
             return wrong(problem, "see docs/availability.md");
         }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
-use quorate_router::Durability;
+use quorate_router::{Durability, KeylessScripts};
 use quorate_supervisor::config::{RedisPolicy, RepairConfig};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,14 @@ pub(crate) struct Redis {
     pub(crate) port: u16,
     /// `replicated`: routers acknowledge a write only once a replica has it.
     pub(crate) durability: Durability,
+    /// What routers do with a script that declares no keys. Unless set: `guard` for a new cluster, and else what
+    /// `quorate.lock` records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) keyless_scripts: Option<KeylessScripts>,
+    /// Whether routers and sidecars get a user that can read no key, instead of the password of `default`. Unless set: true
+    /// for a new cluster, and else what `quorate.lock` records. Enable it only once all servers run release 0.4.0 or later.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) router_user: Option<bool>,
     /// `automatic`, or `manual`: supervisors and agents then only report faults.
     pub(crate) repair: RepairConfig,
     /// Redis's official image, or Valkey's, or one with the same programs.
@@ -125,6 +133,8 @@ impl Default for Redis {
             name: Self::NAME.to_owned(),
             port: Self::PORT,
             durability: Durability::default(),
+            keyless_scripts: None,
+            router_user: None,
             repair: RepairConfig::Automatic,
             image: "redis:7.2".to_owned(),
             policy: RedisPolicy::Store,
@@ -210,6 +220,16 @@ impl Redis {
         secret_file(&self.name, Self::NAME, file)
     }
 
+    pub(crate) fn has_router_user(&self) -> bool {
+        self.router_user == Some(true)
+    }
+
+    /// The key of the routers' password in their Secrets.
+    pub(crate) fn router_password_key(&self) -> String {
+        let prefix = if self.has_router_user() { "router." } else { "" };
+        format!("{prefix}{}", self.password_key())
+    }
+
     /// The key of its password in the Secrets of supervisors and routers.
     pub(crate) fn password_key(&self) -> String {
         if self.has_default_name() {
@@ -225,6 +245,11 @@ impl Seaweedfs {
     pub(crate) const PORT: u16 = 8333;
     /// The oldest version that the manifests are tested with.
     const TESTED: (u32, u32) = (4, 18);
+
+    /// The name of its Service.
+    pub(crate) fn service(&self) -> &str {
+        if self.has_default_name() { "s3" } else { &self.name }
+    }
 
     pub(crate) fn has_default_policy(&self) -> bool {
         self.default_policy.or(self.locked_default_policy).unwrap_or(true)

@@ -63,6 +63,18 @@ pub(super) fn fill_platform(platform: &mut Platform, installed: &Lock) {
 
 /// Fills in the unset settings of the Redis and SeaweedFS clusters. Each is enabled for a new cluster.
 pub(super) fn fill_engines(values: &mut Values, installed: &Lock) {
+    values.has_accounts = installed.has_accounts || !values.accounts.is_empty();
+    for redis in values.redis.iter_mut() {
+        let installed = installed.redis.get(&redis.name);
+        redis
+            .keyless_scripts
+            .get_or_insert_with(|| RedisLock::keyless_scripts(installed));
+        // While that cache is down, a router lets Triton start only if it knows Triton's password.
+        let is_new = redis.name != response_cache::NAME && installed.is_none();
+        redis
+            .router_user
+            .get_or_insert_with(|| is_new || installed.is_some_and(|it| it.router_user));
+    }
     for redis in values.redis.iter_mut().filter(|it| it.disk.size.is_empty()) {
         let size = installed.redis.get(&redis.name).and_then(|it| it.disk_size.clone());
         redis.disk.size = size.unwrap_or_default();
@@ -87,8 +99,12 @@ fn has_volume_flag(store: &Seaweedfs, flag: &str) -> bool {
 /// The lock of a site that is installed from these filled settings. A platform is recorded from its first pool on.
 pub(super) fn lock(values: &Values, installed: &Lock) -> Lock {
     let redis = values.redis.iter().map(|it| {
-        let disk_size = Some(it.disk.size.clone());
-        (it.name.clone(), RedisLock { disk_size })
+        let lock = RedisLock {
+            disk_size: Some(it.disk.size.clone()),
+            guards_scripts: it.keyless_scripts == Some(quorate_router::KeylessScripts::Guard),
+            router_user: it.has_router_user(),
+        };
+        (it.name.clone(), lock)
     });
     let seaweedfs = values.seaweedfs.iter().map(|it| {
         let lock = SeaweedfsLock {
@@ -121,6 +137,7 @@ pub(super) fn lock(values: &Values, installed: &Lock) -> Lock {
         redis: redis.collect(),
         seaweedfs: seaweedfs.collect(),
         platform,
+        has_accounts: values.has_accounts,
         ..Lock::default()
     }
 }

@@ -16,7 +16,7 @@ use super::layout::files::{ADMIN_TOKENS, CA, RENEWAL_KEY, ROUTER};
 use super::layout::pods::{self, CONFIG, DATA, METRICS, SECRETS};
 use super::layout::supervisors::{API, LINK, RAFT};
 use super::layout::{backup, mariadb, redis, routers, seaweedfs, supervisors};
-use super::{Backup, Database, FILE, LOCK_FILE, Values};
+use super::{Backup, Database, FILE, LOCK_FILE, Redis, Values};
 use crate::site::{
     self, MariadbCluster, MariadbNode, Member, RedisCluster, RedisListener, Router, S3Listener, SeaweedfsCluster,
     Secret, Site, Supervisor, roles,
@@ -40,6 +40,8 @@ pub(crate) fn site(values: &Values) -> Site {
         repair: it.repair,
         has_tls: true,
         has_password: true,
+        has_router_user: it.has_router_user(),
+        keyless_scripts: it.keyless_scripts.unwrap_or_default(),
     });
     let seaweedfs = values.seaweedfs.iter().map(|it| SeaweedfsCluster {
         name: it.name.clone(),
@@ -104,16 +106,16 @@ fn member(id: String, state_dir: &str, secrets: impl IntoIterator<Item = (Secret
     }
 }
 
-fn redis_passwords(values: &Values, dir: &str) -> BTreeMap<Secret, PathBuf> {
+fn redis_passwords(values: &Values, dir: &str, key: fn(&Redis) -> String) -> BTreeMap<Secret, PathBuf> {
     let clusters = values.redis.iter();
     clusters
-        .map(|it| (Secret::Redis(it.name.clone()), Path::new(dir).join(it.password_key())))
+        .map(|it| (Secret::Redis(it.name.clone()), Path::new(dir).join(key(it))))
         .collect()
 }
 
 fn supervisor(values: &Values, id: String) -> Supervisor {
     let address = |port| supervisors::address(values, &id, port);
-    let mut secrets = redis_passwords(values, SECRETS);
+    let mut secrets = redis_passwords(values, SECRETS, Redis::password_key);
     secrets.insert(Secret::Tokens, mounted(ADMIN_TOKENS));
     secrets.extend(values.renew_certificates.then(|| (Secret::CaKey, mounted(RENEWAL_KEY))));
     Supervisor {
@@ -162,7 +164,7 @@ fn mariadb_cluster(values: &Values, name: &str, database: &Database) -> MariadbC
 pub(crate) fn router(values: &Values, group: &str, is_sidecar: bool) -> Router {
     let listen = if is_sidecar { loopback } else { any };
     let (own, given) = (Path::new(routers::RUN), Path::new(routers::CONFIG_DIR));
-    let mut secrets = redis_passwords(values, routers::CONFIG_DIR);
+    let mut secrets = redis_passwords(values, routers::CONFIG_DIR, Redis::router_password_key);
     if values.clusters.contains_key(group) {
         secrets.insert(Secret::MariadbRouter, given.join(ROUTER));
     }

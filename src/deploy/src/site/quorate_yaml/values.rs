@@ -46,6 +46,12 @@ pub struct Values {
     /// Triton, the model registry and optional site components; none unless set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub platform: Option<Platform>,
+    /// The applications' accounts, by name. Each gets the Secret `quorate-account-NAME`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) accounts: crate::site::accounts::Declarations,
+    /// Whether the site has or had accounts, from the lock file.
+    #[serde(skip)]
+    pub(crate) has_accounts: bool,
     /// Who is told about failures; nobody unless set. The keys of the Secret `quorate-notify`, which you create, are
     /// files in `/etc/quorate-notify`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -154,6 +160,8 @@ impl Default for Values {
             seaweedfs: OneOrMany::default(),
             backup: None,
             platform: None,
+            accounts: BTreeMap::new(),
+            has_accounts: false,
             notify: None,
             renew_certificates: false,
             secrets: SecretStorage::Folder,

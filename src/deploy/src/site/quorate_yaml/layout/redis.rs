@@ -7,6 +7,8 @@ use crate::site::quorate_yaml::{Redis, Values};
 pub(crate) const PORT: u16 = 6379;
 /// File with the password, for clients.
 pub(crate) const PASSWORD: &str = "redis";
+/// File with the password of the routers' own user.
+pub(crate) const ROUTER_PASSWORD: &str = "redis-router";
 
 /// The Service that gives each pod its DNS name. The one with the cluster's own name leads to the routers.
 pub(crate) fn peers(redis: &Redis) -> String {
