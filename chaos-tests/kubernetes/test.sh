@@ -1,7 +1,7 @@
 #!/bin/bash
 # Installs the offline bundle on a real three-node Kubernetes and takes machines away under load. Each suite gets a new cluster.
 #
-#   test.sh [SUITE...]     tier (the default), engines, gitops, adopt, restore, platform, migration, chores, scheduling: the modules of proof/
+#   test.sh [SUITE...]     tier (the default), engines, gitops, adopt, restore, platform, migration, chores, secrets, scheduling: the modules of proof/
 #   ONLY=cut,drain         only the scenarios with one of these in their names
 #   SEED=7 ROUNDS=20       for the random faults
 #   PROFILE=verify         the build; `release` unless set. `tested`: the program of `make test`, which is slow and needs no second build

@@ -19,7 +19,7 @@ for suite; do
     platform | migration) "$root/scripts/setup.sh" --kubernetes-site; "$root/scripts/install-triton.sh"; images+=(redis seaweedfs triton coredns) ;;
     chores) "$root/scripts/setup.sh" --kubernetes-site; images+=(redis seaweedfs coredns) ;;
     scheduling) "$root/scripts/setup.sh" --kubernetes-site ;;
-    restore) images+=(redis seaweedfs) ;;
+    restore | secrets) images+=(redis seaweedfs) ;;
     gitops) "$here/gitops.sh"; images+=(redis seaweedfs) ;;
   esac
 done

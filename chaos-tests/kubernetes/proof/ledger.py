@@ -14,6 +14,8 @@ from . import quorate
 from .cluster import NODES, STATE, apply, kubectl, parse, rolled_out, run, say, until
 
 engines = ["mariadb", "service"]
+#: The access key of `app`, which a rotation changes.
+s3_id = "app"
 
 
 def router():
@@ -30,7 +32,7 @@ def sql(*statements):
 
 
 def s3():
-    return minio.Minio(f"{router()}:8333", "app", quorate.secret("seaweedfs", "s3"), secure=False, region="us-east-1")
+    return minio.Minio(f"{router()}:8333", s3_id, quorate.secret("seaweedfs", "s3"), secure=False, region="us-east-1")
 
 
 def use_all_engines():
@@ -42,7 +44,7 @@ def start(folder, all_engines=False, slowdown=1):
     passwords = {"MARIADB": quorate.secret("mariadb", "app")}
     if all_engines:
         use_all_engines()
-        passwords |= {"REDIS": quorate.secret("redis", "redis"), "S3": quorate.secret("seaweedfs", "s3")}
+        passwords |= {"REDIS": quorate.secret("redis", "redis"), "S3": quorate.secret("seaweedfs", "s3"), "S3_ID": s3_id}
         if not s3().bucket_exists("ledger"):
             s3().make_bucket("ledger")
     named, labels = {"name": "writer", "namespace": "apps"}, {"app": "writer"}

@@ -92,7 +92,7 @@ class S3:
         import minio
         import urllib3
         once = urllib3.PoolManager(retries=False, timeout=120)
-        self.s3 = minio.Minio("127.0.0.1:8333", "app", os.environ["S3"], secure=False, region="us-east-1", http_client=once)
+        self.s3 = minio.Minio("127.0.0.1:8333", os.environ["S3_ID"], os.environ["S3"], secure=False, region="us-east-1", http_client=once)
 
     def write(self, key):
         self.s3.put_object("ledger", key, io.BytesIO(key.encode()), len(key))

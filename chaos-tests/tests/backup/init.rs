@@ -8,6 +8,7 @@ use quorate_chaos::clients::Clients;
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/backup/init");
 
+/// Runs a script that begins with `hosts/machines.sh`. A relative `script` is one of `init/`.
 fn run(script: &str, arguments: impl IntoIterator<Item = impl AsRef<OsStr>>) {
     quorate_testkit::require_root("create hosts as namespaces").unwrap();
     let work = quorate_testkit::scratch().unwrap();
@@ -23,10 +24,17 @@ fn run(script: &str, arguments: impl IntoIterator<Item = impl AsRef<OsStr>>) {
     assert!(status.success(), "{script}: {status}");
 }
 
+/// Appends the command that runs `python/run.py` of `sources`. It has no time limit, because it ends with the script.
+pub(crate) fn run_with_clients(script: &str, arguments: &[&str], sources: &str, name: &str) {
+    let bounded = Clients::new(Path::new(sources), name).unwrap().python().unwrap();
+    let python = bounded
+        .get_args()
+        .skip_while(|word| !Path::new(word).ends_with("python"));
+    run(script, arguments.iter().map(OsStr::new).chain(python));
+}
+
 fn run_with_application(script: &str, arguments: &[&str]) {
-    let python = Clients::new(Path::new(SOURCES), "init").unwrap().python().unwrap();
-    let application = [python.get_program()].into_iter().chain(python.get_args());
-    run(script, arguments.iter().map(OsStr::new).chain(application));
+    run_with_clients(script, arguments, SOURCES, "init");
 }
 
 /// Scenario: An operator generates a MariaDB tier with `quorate init` and installs it on three hosts. It accepts writes and

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue stops")]
 
+mod accounts;
 mod adopt_live;
 mod archive;
 mod datadir;

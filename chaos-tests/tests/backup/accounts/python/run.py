@@ -1,0 +1,7 @@
+"""The clients of accounts.sh. `run.py MODULE FUNCTION ARGUMENT...` runs one step in the working directory."""
+
+import importlib
+import sys
+
+if __name__ == "__main__":
+    getattr(importlib.import_module(sys.argv[1]), sys.argv[2].replace("-", "_"))(*sys.argv[3:])
