@@ -94,7 +94,7 @@ fn statement(user: &str, host: &str, hashes: &[String]) -> String {
     };
     let exact = text(format!("ALTER USER {account} {}", identified_via(hashes)));
     let (is_current, alter) = match hashes {
-        [only] => (format!("{} AND NOT JSON_EXISTS(Priv,'$.auth_or')", has(only)), exact),
+        [only] => (format!("{} AND NOT JSON_EXISTS(Priv,'$.auth_or[1]')", has(only)), exact),
         [_, new] if OPERATORS_USERS.contains(&user) => {
             let stored = "JSON_VALUE(Priv,'$.authentication_string')";
             let kept = format!("CONCAT(JSON_VALUE(Priv,'$.plugin'),' USING ',QUOTE({stored}))");
