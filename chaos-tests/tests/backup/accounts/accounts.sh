@@ -116,7 +116,7 @@ rotation() {
   QUORATE_TOKEN_FILE=old/token refuses token quorate events
   step rotation nothing-failed
   eventually has_no_rotation
-  rotate --all --finish
+  rotate --all --finish | grep 'nothing was revoked'
 }
 
 primary_host() { quorate status | awk '/ primary / { print $1; exit }'; }
@@ -129,6 +129,10 @@ recovery() {
   sleep 2
   before=$(date -u +%FT%TZ)
   admin 'INSERT INTO app.ledger VALUES ("later")'
+  # A host that only refuses ssh is not dead.
+  mv pids/10.0.0.1 hidden
+  refuses 'servers are running' rotate "${names[@]}" --force
+  mv hidden pids/10.0.0.1
   # The backup host stays, and the primary's is lost in the middle of the rotation.
   rotate "${names[@]}"
   [ "$(primary_host)" = db1 ] || quorate switchover --to mariadb-db1 --why test

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use quorate_api::rest::StatusView;
+use quorate_api::rest::{NodeStateView, Service, StatusView};
 use quorate_api::rotation::{Rotation, RotationStage};
 use quorate_output::{Console, Exit, Problem, Progress};
 use serde_json::json;
@@ -53,22 +53,21 @@ pub fn run(console: Console, options: RotateOptions) -> LocalBoxFuture<'static, 
 
 async fn rotate(console: Console, options: &RotateOptions, site: impl Site) -> anyhow::Result<Exit> {
     let chosen = choose(site.entries(), options)?;
-    if let (false, [first, ..]) = (options.force, site.dead_hosts()) {
-        let what = format!("host {first} cannot be reached, and would keep the old value");
-        let remedy = "bring it back, or replace it. If it is dead, add --force";
-        return Err(Problem::new(what, remedy).exiting(Exit::Refused).into());
-    }
-    let rotate = Rotate {
+    check_hosts(&site, options.force).await?;
+    let mut rotate = Rotate {
         console,
         options,
         site,
         chosen,
     };
-    let stages = rotate.site.edit(|dir| rotate.open(dir)).await?;
+    let states = rotate.site.edit(|dir| rotate.open(dir)).await?;
+    let stages = Vec::from_iter(states.iter().map(State::stage));
     let is_complete = if options.finish {
-        rotate.finish(&stages).await?
+        rotate.keep_unfinished(&states).await?;
+        rotate.chosen.is_empty() || rotate.finish(&stages).await?
     } else {
-        rotate.start(&stages).await?
+        rotate.start(&stages).await?;
+        false
     };
     let names = Vec::from_iter(rotate.chosen.iter().map(|it| it.name.as_str()));
     if console.json {
@@ -78,6 +77,40 @@ async fn rotate(console: Console, options: &RotateOptions, site: impl Site) -> a
         rotate.print(is_complete);
     }
     Ok(Exit::Ok)
+}
+
+/// A host may be left out only by force, and only if its servers are down. Running ones would refuse the new value.
+async fn check_hosts(site: &impl Site, force: bool) -> anyhow::Result<()> {
+    let Some(first) = site.dead_hosts().first() else {
+        return Ok(());
+    };
+    let (what, remedy) = if force {
+        let status = site.status().await?;
+        let is_serving = |name: &&String| {
+            let servers = status
+                .site
+                .iter()
+                .filter_map(|it| it.host(name))
+                .flat_map(|it| &it.servers);
+            servers
+                .into_iter()
+                .any(|it| it.service <= Service::S3 && it.state == NodeStateView::Healthy)
+        };
+        let Some(name) = site.dead_hosts().iter().find(is_serving) else {
+            return Ok(());
+        };
+        (
+            format!("host {name} cannot be reached, but its servers are running"),
+            "restore the access to it, or switch it off",
+        )
+    } else {
+        let remedy = "check ssh or the node's state, and bring it back or replace it. If it is dead, add --force";
+        (
+            format!("host {first} cannot be reached, and would keep the old value"),
+            remedy,
+        )
+    };
+    Err(Problem::new(what, remedy).exiting(Exit::Refused).into())
 }
 
 fn choose(entries: Vec<Entry>, options: &RotateOptions) -> Result<Vec<Entry>, Problem> {
@@ -100,22 +133,44 @@ fn choose(entries: Vec<Entry>, options: &RotateOptions) -> Result<Vec<Entry>, Pr
 }
 
 impl<S: Site> Rotate<'_, S> {
-    /// The stages of the chosen secrets. Only their files may have been changed by hand.
-    fn open(&self, dir: &Path) -> anyhow::Result<Vec<Option<RotationStage>>> {
-        let mut stages = Vec::new();
+    /// The states of the chosen secrets. Only their files may have been changed by hand.
+    fn open(&self, dir: &Path) -> anyhow::Result<Vec<State>> {
+        let mut states = Vec::new();
         for entry in self.site.entries() {
             let is_chosen = self.chosen.iter().any(|it| it.name == entry.name);
             let state = match State::read(dir, &entry.name)? {
                 Some(state) if is_chosen => state,
                 _ => entry.open(dir)?,
             };
-            stages.extend(is_chosen.then(|| state.stage()));
+            states.extend(is_chosen.then_some(state));
         }
-        Ok(stages)
+        Ok(states)
     }
 
-    /// Returns false, because the old value still works.
-    async fn start(&self, stages: &[Option<RotationStage>]) -> anyhow::Result<bool> {
+    /// Drops the chosen secrets whose rotation is over, also at the supervisors. Refuses one that cannot be finished.
+    async fn keep_unfinished(&mut self, states: &[State]) -> anyhow::Result<()> {
+        let is_unstarted =
+            |it: &State| it.stage() == Some(RotationStage::Preparing) || !(it.is_rotated() || self.options.all);
+        if let Some((entry, _)) = self.chosen.iter().zip(states).find(|(_, state)| is_unstarted(state)) {
+            let what = format!("`{}` has no new value that works everywhere", entry.name);
+            return Err(Problem::new(what, "run the command without --finish first")
+                .exiting(Exit::Refused)
+                .into());
+        }
+        let (status, mut states) = (self.site.status().await?, states.iter());
+        let is_reported = |name: &str| {
+            status
+                .site
+                .iter()
+                .flat_map(|it| &it.rotations)
+                .any(|it| it.rotation.name == name)
+        };
+        self.chosen
+            .retain(|it| states.next().and_then(State::stage).is_some() || is_reported(&it.name));
+        Ok(())
+    }
+
+    async fn start(&self, stages: &[Option<RotationStage>]) -> anyhow::Result<()> {
         if stages.contains(&Some(RotationStage::Revoking)) && !self.options.force {
             let remedy = "repeat the command with --finish first";
             return Err(Problem::new("the previous rotation is not finished", remedy)
@@ -134,31 +189,12 @@ impl<S: Site> Rotate<'_, S> {
         }
         let switched = self.advance(RotationStage::Preparing).await?;
         self.install("moving Quorate's components to the new value", &switched, false)
-            .await?;
-        Ok(false)
+            .await
     }
 
     /// Returns whether the rotation is over.
     async fn finish(&self, stages: &[Option<RotationStage>]) -> anyhow::Result<bool> {
-        let unstarted = self
-            .chosen
-            .iter()
-            .zip(stages)
-            .find(|(_, stage)| **stage == Some(RotationStage::Preparing));
-        let current = self.change(|state, _, _| Ok(state)).await;
-        let never = self.chosen.iter().find(|it| {
-            current
-                .as_ref()
-                .is_ok_and(|all| all.state(&it.name).is_ok_and(|it| !it.is_rotated()))
-        });
-        let never = never.filter(|_| !self.options.all || stages.iter().all(Option::is_none));
-        if let Some(entry) = unstarted.map(|it| it.0).or(never) {
-            let what = format!("`{}` has no new value that works everywhere", entry.name);
-            return Err(Problem::new(what, "run the command without --finish first")
-                .exiting(Exit::Refused)
-                .into());
-        }
-        let current = current?;
+        let current = self.change(|state, _, _| Ok(state)).await?;
         if stages.contains(&Some(RotationStage::Switching)) {
             self.install("checking that Quorate's components use the new value", &current, true)
                 .await?;
@@ -248,6 +284,7 @@ impl<S: Site> Rotate<'_, S> {
         let finish = format!("quorate secrets rotate {dir} {arguments} --finish");
         let dead = self.site.dead_hosts().join(", ");
         self.console.line(match (self.options.finish, is_complete) {
+            (true, _) if names.is_empty() => "no rotation is unfinished, so nothing was revoked".to_owned(),
             (true, true) => format!("revoked the old value of {list}"),
             (true, false) => format!(
                 "revoked the old value of {list}, except on {dead}. Once that is back or replaced, run `{finish}`"

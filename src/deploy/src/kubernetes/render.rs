@@ -29,7 +29,7 @@ pub(super) fn files(site: &Site, values: &Values, (originals, states): (Files, S
         // The folder of a cluster that was removed may still have its passwords.
         files.put(
             ".gitignore",
-            format!("secrets/\nsidecar-*/{ROUTER}\nsidecar-*/{PASSWORD}*\n"),
+            format!("secrets/\nsidecar-*/{ROUTER}*\nsidecar-*/{PASSWORD}*\n"),
         );
     }
     files.objects(NAMESPACE, &[namespace(values)])?;

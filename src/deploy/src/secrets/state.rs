@@ -86,10 +86,7 @@ impl State {
             generation: 1,
             rotation: None,
         };
-        // An unusable file is reported by the caller, and must not count as installed.
-        if crate::config::check_password_file(&path).is_ok() {
-            replace_private(&state_path(dir, name), &serde_json::to_vec(&state)?)?;
-        }
+        replace_private(&state_path(dir, name), &serde_json::to_vec(&state)?)?;
         Ok(state)
     }
 
