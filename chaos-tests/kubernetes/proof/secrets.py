@@ -36,7 +36,11 @@ def secret(namespace, name):
 
 def logins():
     """Functions that each log in with one of the present secrets."""
-    shop, sql, store = secret("apps", "quorate-account-shop"), secret("quorate", "quorate-mariadb"), secret("quorate", "quorate-seaweedfs")
+    shop, sql, store = (
+        secret("apps", "quorate-account-shop"),
+        secret("quorate", "quorate-mariadb"),
+        secret("quorate", "quorate-seaweedfs"),
+    )
     cache, token = secret("quorate", "quorate-redis")["redis"], secret("quorate", "quorate-supervisors")["token"]
 
     def mariadb(user, password):
@@ -89,9 +93,16 @@ def an_application_gets_a_secret_that_works():
 def redeploy_the_writers():
     quorate.secret.cache_clear()
     ledger.s3_id = quorate.secret("seaweedfs", "s3.id")
-    passwords = {"MARIADB": ("mariadb", "app"), "REDIS": ("redis", "redis"), "S3": ("seaweedfs", "s3"), "S3_ID": ("seaweedfs", "s3.id")}
+    passwords = {
+        "MARIADB": ("mariadb", "app"),
+        "REDIS": ("redis", "redis"),
+        "S3": ("seaweedfs", "s3"),
+        "S3_ID": ("seaweedfs", "s3.id"),
+    }
     data = {name: quorate.secret(*place) for name, place in passwords.items()}
-    apply({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "writer", "namespace": "apps"}, "stringData": data})
+    apply(
+        {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "writer", "namespace": "apps"}, "stringData": data}
+    )
     kubectl("rollout restart -n apps daemonset/writer")
     rolled_out("daemonset/writer", "apps")
 

@@ -12,6 +12,7 @@ mod environment;
 mod mariadb;
 mod plan;
 mod redis;
+mod target;
 
 pub use apply::{ApplyOptions, run};
 pub(crate) use environment::{variable_names, variables};

@@ -14,7 +14,7 @@ use quorate_sql::quote::{identifier, literal};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::plan::{Target, name_taken};
+use super::target::{Target, name_taken};
 
 /// A database that never exists. Unlike a role, a grant on it survives the replacement of `admin` by a restore.
 const MARKER: &str = "quorate-account";

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quorate_mariadb::install::password_hash;
 use serde::{Deserialize, Serialize};
 
+use super::target::Target;
 use super::{mariadb, redis};
 use crate::credentials::S3_ADMIN;
 use crate::secrets::SecretSet;
@@ -20,15 +21,6 @@ pub(crate) struct Plan {
     /// The ACL rules by user.
     pub(super) redis: Vec<Target<BTreeMap<String, String>>>,
     pub(super) buckets: Vec<Target<Vec<String>>>,
-}
-
-/// One cluster.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Target<T> {
-    pub(super) address: String,
-    pub(super) user: String,
-    pub(super) password: String,
-    pub(super) wanted: T,
 }
 
 impl Plan {
@@ -102,12 +94,4 @@ impl Plan {
     pub(crate) fn text(&self) -> anyhow::Result<String> {
         Ok(serde_json::to_string(self)?)
     }
-}
-
-/// The refusal for a declared account whose name an engine has already given to another user.
-pub(super) fn name_taken(engine: &str, name: &str) -> quorate_output::Problem {
-    let what =
-        format!("{engine} already has a user `{name}` that was not created for `accounts`, and it was left unchanged");
-    quorate_output::Problem::new(what, "give the account another name, or drop that user first")
-        .exiting(quorate_output::Exit::Refused)
 }

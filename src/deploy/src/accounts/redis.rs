@@ -10,7 +10,7 @@ use anyhow::Context as _;
 use quorate_output::Problem;
 use quorate_redis::{ACCOUNT_MARKER as MARKER, Account, Client};
 
-use super::plan::{Target, name_taken};
+use super::target::{Target, name_taken};
 use crate::credentials::sha256_hex;
 
 /// A router holds a command during a failover, and then waits for the agents to store the change.

@@ -20,7 +20,9 @@ def fill():
         cursor.execute("INSERT IGNORE INTO private VALUES (0)")
         cache(env).set(env["REDIS_PREFIX"] + "private", account)
         s3(env).put_object(Bucket=account, Key="private", Body=account)
-    cache(variables("app")).function_load("#!lua name=shared\nredis.register_function('one', function() return 1 end)", True)
+    cache(variables("app")).function_load(
+        "#!lua name=shared\nredis.register_function('one', function() return 1 end)", True
+    )
 
 
 def is_intact():
@@ -79,7 +81,9 @@ def signed(env, endpoint, method, path, headers=None, body=b""):
     from botocore.credentials import Credentials
 
     request = AWSRequest(method, endpoint + path, headers, body)
-    S3SigV4Auth(Credentials(env["AWS_ACCESS_KEY_ID"], env["AWS_SECRET_ACCESS_KEY"]), "s3", "us-east-1").add_auth(request)
+    S3SigV4Auth(Credentials(env["AWS_ACCESS_KEY_ID"], env["AWS_SECRET_ACCESS_KEY"]), "s3", "us-east-1").add_auth(
+        request
+    )
     connection = http.client.HTTPConnection(urlsplit(endpoint).netloc, timeout=60)
     connection.request(method, path, body, dict(request.headers))
     return connection.getresponse().status

@@ -33,7 +33,7 @@ def create():
 
 
 def keep_writing(engine, account):
-    """Like an application, it reads its variables only when the operator restarts it, by changing the file `deployed`."""
+    """Like an application, it reads its variables only when it is restarted: when the file `deployed` changes."""
     deployed = write = None
     with open(f"ledger-{engine}-{account}", "a", buffering=1) as ledger:
         for count in itertools.takewhile(lambda _: not Path("stop-writing").exists(), itertools.count()):
