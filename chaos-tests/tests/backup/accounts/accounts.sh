@@ -15,7 +15,7 @@ upgrade() { quorate upgrade tier --patience 4 && echo "$SECONDS s: upgraded"; }
 rotate() { quorate secrets rotate tier --patience 4 "$@" && echo "$SECONDS s: rotate $*"; }
 refuses() { if "${@:2}" 2>log/last; then false; else grep "$1" log/last; fi; }
 is_healthy() { quorate status >status.txt; }
-has_rotation() { is_healthy && grep "^unfinished rotation of .*$1" status.txt; }
+has_rotation() { is_healthy && tr -s '\n ' ' ' <status.txt | grep -o "unfinished rotation of .*$1"; }
 has_no_rotation() { is_healthy && ! grep -e rotation -e 'restart pending' status.txt; }
 admin() { MYSQL_PWD=$(<tier/secrets/mariadb/admin) on app1 mariadb --no-defaults -h 127.0.0.1 -u admin -Ne "$1"; }
 redis() { REDISCLI_AUTH=$(<tier/secrets/redis) on app1 redis-cli -e "$@"; }
@@ -93,7 +93,7 @@ rotation() {
   local writing=$! holding
   refuses 'no new value' rotate redis --finish
   # The first attempt is interrupted while it restarts servers.
-  if timeout 25 quorate secrets rotate tier --all; then false; fi
+  if timeout --foreground 20 quorate secrets rotate tier --all; then false; fi
   eventually has_rotation 'does not work everywhere'
   refuses 'no new value' rotate --all --finish
   rotate --all
@@ -119,7 +119,7 @@ rotation() {
   rotate --all --finish | grep 'nothing was revoked'
 }
 
-primary_host() { quorate status | awk '/ primary / { print $1; exit }'; }
+primary_host() { eventually is_healthy >/dev/null && grep -oP 'db\d(?= .* primary )' status.txt; }
 has_new_backup() { quorate restore --new-tier --repository /mnt/repository --key key --to-time "$1" --files-to "$(mktemp -d -p .)" 2>&1 | grep 'warning.*accounts/shop'; }
 
 recovery() {

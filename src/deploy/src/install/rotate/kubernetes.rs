@@ -172,7 +172,7 @@ impl Site for OnKubernetes<'_> {
         if self.values.backup.is_some() {
             let ended = self
                 .kubectl
-                .in_supervisor(&["backup", "create", "--detach", "--why", WHY], COMMAND_MAX)
+                .in_supervisor(&["backup", "create", "--no-wait", "--why", WHY], COMMAND_MAX)
                 .await?;
             anyhow::ensure!(
                 ended.status.success(),
