@@ -172,8 +172,12 @@ fn a_cache_and_a_store_keep_their_own_settings_and_passwords() {
     let (code, out, err) = run(&["inject", "--manifests", text(folder.0.path()), "-f", text(&app)]);
     assert_eq!(code, 0, "{err}");
     let given = &serde_saphyr::from_multiple::<Value>(&out).unwrap()[0]["stringData"];
-    assert_eq!(given["redis-sessions"], folder.text("secrets/sessions/redis"));
-    assert_ne!(given["redis-sessions"], given["redis-cache"]);
+    assert_eq!(
+        given["router.redis-sessions"],
+        folder.text("secrets/sessions/redis-router")
+    );
+    assert_eq!(given["router.redis-cache"], folder.text("secrets/cache/redis-router"));
+    assert_ne!(given["router.redis-sessions"], given["router.redis-cache"]);
 
     assert!(folder.write(CACHE_AND_STORE).unwrap_err().contains("tier: main"));
     folder.write(&format!("tier: main\n{CACHE_AND_STORE}")).unwrap();

@@ -65,6 +65,12 @@ pub(crate) struct RedisLock {
 }
 
 impl RedisLock {
+    /// Takes the settings that a generated router's `redis` section has.
+    pub(crate) fn follow_router(&mut self, section: &Value) {
+        self.guards_scripts = section["keyless_scripts"] == "guard";
+        self.router_user = section["user"] == "quorate-router";
+    }
+
     /// The default of `keyless_scripts` for a cluster with this lock, or for a new one.
     pub(crate) fn keyless_scripts(installed: Option<&Self>) -> KeylessScripts {
         if installed.is_none_or(|it| it.guards_scripts) {

@@ -1,7 +1,7 @@
 //! Reads a directory's `hosts.yaml` and `hosts.lock`.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use quorate_output::{Exit, Problem};
@@ -143,6 +143,15 @@ fn previous(output: &Path) -> Result<Lock, Problem> {
         if let Some(documents) = read_output(&host.join("etc/quorate/supervisor.yaml"), "tokens_file")? {
             let mut lock = documents.first().map(Lock::of_supervisor).unwrap_or_default();
             lock.has_backup_key = documents.iter().any(|it| it.get("backup").is_some());
+            lock.has_accounts = hosts.iter().any(|it| it.join("etc/quorate/accounts").exists());
+            let router = |host: &PathBuf| {
+                read_output(&host.join("etc/quorate/router.yaml"), "cluster")
+                    .ok()??
+                    .pop()
+            };
+            if let Some((redis, router)) = lock.redis.values_mut().next().zip(hosts.iter().find_map(router)) {
+                redis.follow_router(&router["redis"]);
+            }
             return Ok(lock);
         }
     }

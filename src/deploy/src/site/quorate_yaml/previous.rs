@@ -34,6 +34,7 @@ pub(super) fn lock(dir: &Path) -> Result<Lock, Problem> {
         .and_then(|it| text(&it["metadata"]["name"]));
     lock.namespace = Some(namespace.ok_or_else(|| incomplete(NAMESPACE))?);
     lock.node_local = is_node_local(dir, &lock);
+    add_routers_and_accounts(dir, &mut lock);
     let damaged = |name: &str| incomplete(&format!("{name}.yaml"));
     let sets = |name: &str| {
         let mut all = required(&format!("{name}.yaml"))?;
@@ -86,6 +87,23 @@ pub(super) fn lock(dir: &Path) -> Result<Lock, Problem> {
         lock.platform = Some(platform(&objects));
     }
     Ok(lock)
+}
+
+/// These are later than the lock file, which can be deleted.
+fn add_routers_and_accounts(dir: &Path, lock: &mut Lock) {
+    let read = |file: &str, key: &str| read_output(&dir.join(file), key).ok().flatten();
+    let objects = read("supervisors.yaml", "kind").unwrap_or_default();
+    let mut names = objects.iter().filter_map(|it| it["metadata"]["name"].as_str());
+    lock.has_accounts = names.any(|name| name.starts_with("quorate-accounts-"));
+    let groups = lock.tier.iter().chain(&lock.mariadb);
+    let mut files = groups.flat_map(|it| [format!("config/{it}-router.yaml"), format!("sidecar-{it}/router.yaml")]);
+    let router = files.find_map(|file| read(&file, "redis")?.pop()).unwrap_or_default();
+    for section in items(&router["redis"]).chain([&router["redis"]]) {
+        let first_pod = section["nodes"][0].as_str().and_then(|it| it.split('.').next());
+        if let Some(redis) = first_pod.and_then(|it| lock.redis.get_mut(it.strip_suffix("-0")?)) {
+            redis.follow_router(section);
+        }
+    }
 }
 
 /// Whether routers or CoreDNS run as a `DaemonSet`. These releases had neither, but a later lock file may have been deleted.
