@@ -110,7 +110,7 @@ def sync():
 
     def work(key):
         Path("site", key).write_text(key * 400)
-        aws(recipe("aws s3 sync", "sh"))
+        aws(recipe("aws s3 sync", "text"))
 
     def check(key, _):
         if not Path("copy").exists():
