@@ -9,12 +9,14 @@ import minio
 import pymysql
 import redis
 
-from . import ledger, manifests, quorate
-from .cluster import api, apply, http, kubectl, prepare, rolled_out, run, until
+from . import faults, ledger, manifests, quorate
+from .cluster import api, apply, http, is_ready, kubectl, prepare, refusal, rolled_out, run, until
 
 SHOP = {"databases": ["shop"], "redis_prefix": "{shop}:", "buckets": ["shop"], "namespace": "apps"}
 SETTINGS = manifests.SMALL | {"accounts": {"shop": SHOP}}
 REFUSALS = (pymysql.OperationalError, redis.AuthenticationError, minio.S3Error)
+#: The places of the account in `logins()`.
+SHOP_LOGINS = [0, 4, 6]
 #: Runs in an application's pod, with the Secret's variables on standard input.
 IN_POD = """
 import json, sys, pymysql, redis, urllib.parse
@@ -79,6 +81,10 @@ def is_refused(login):
     return False
 
 
+def refused(attempts):
+    return [nth for nth, login in enumerate(attempts) if is_refused(login)]
+
+
 def an_application_gets_a_secret_that_works():
     prepare("mariadb", "python", "redis", "seaweedfs")
     kubectl("apply -k", folder("folder"))
@@ -131,8 +137,28 @@ def every_secret_in_the_cluster_is_rotated():
     rotate_everything("cluster")
 
 
+def a_rotation_is_forced_while_a_machine_is_dead():
+    old = logins()
+    command = ["quorate", "secrets", "rotate", folder("cluster"), "accounts/shop", "--patience", "5"]
+    run(*command, limit=1200)
+    node = faults.machine_of_primary()
+    with ledger.watched(hit=[node], may_fail=["service"]):
+        with faults.without(node, "kill"):
+            until("the node is not ready", lambda: not is_ready(api(f"/api/v1/nodes/{node}")))
+            assert f"host {node} cannot be reached" in refusal(*command, "--finish")
+            assert f"except on {node}" in run(*command, "--finish", "--force", limit=1200)
+            until("only the account's old value is refused", lambda: refused(old) == SHOP_LOGINS)
+        until("the node is ready", lambda: is_ready(api(f"/api/v1/nodes/{node}")))
+        quorate.healthy()
+        assert "unfinished rotation" in run("kubectl", "quorate", "status")
+        run(*command, "--finish", limit=1200)
+    assert (refused(old), refused(logins())) == (SHOP_LOGINS, [])
+    assert "rotation" not in run("kubectl", "quorate", "status")
+
+
 SCENARIOS = [
     an_application_gets_a_secret_that_works,
     every_secret_in_the_folder_is_rotated,
     every_secret_in_the_cluster_is_rotated,
+    a_rotation_is_forced_while_a_machine_is_dead,
 ]

@@ -13,6 +13,7 @@ pub(crate) const CASES: &[Case] = &[
     ("a_new_password_holds_for_new_clients", password_set),
     ("the_cache_port_accepts_its_password_during_an_outage", cache_login),
     ("odd_transactions_and_scripts_get_true_errors", true_errors),
+    ("an_unguarded_script_without_keys_is_reported", unguarded),
 ];
 
 /// Enough for every master to have some.
@@ -227,4 +228,14 @@ fn true_errors(_: &World) -> Result<()> {
     red.must("INCR red:count", "QUEUED")?;
     red.must_fail("EXEC", "UNCERTAIN")?;
     red.must("GET red:count", "1")
+}
+
+/// Scenario: On a site from before `keyless_scripts: guard`, a Redis script that declares no keys still runs, and `doctor`
+/// names the setting.
+fn unguarded(world: &World) -> Result<()> {
+    Connection::open(&world.router()?)?.must("EVAL return\t#redis.call('KEYS','absent:*') 0", "0")?;
+    world.until("the finding `router.scripts`", || {
+        let findings = world.output_of("--json doctor")?;
+        Ok(findings.contains("router.scripts") && findings.contains("keyless_scripts: guard"))
+    })
 }

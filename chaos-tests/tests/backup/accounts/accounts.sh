@@ -120,6 +120,7 @@ rotation() {
 }
 
 primary_host() { eventually is_healthy >/dev/null && grep -oP 'db\d(?= .* primary )' status.txt; }
+is_down() { ! is_healthy && grep -E "$1 +┆ down" status.txt; }
 has_new_backup() { quorate restore --new-tier --repository /mnt/repository --key key --to-time "$1" --files-to "$(mktemp -d -p .)" 2>&1 | grep 'warning.*accounts/shop'; }
 
 recovery() {
@@ -139,6 +140,7 @@ recovery() {
   power_off db1
   eventually client rotation accepted tier/secrets app shop
   refuses 'host db1 cannot be reached' rotate "${names[@]}" --finish
+  eventually is_down db1
   rotate "${names[@]}" --finish --force
   eventually client rotation revoked old shop
   { quorate status || true; } | grep 'unfinished rotation'
