@@ -48,6 +48,17 @@ pub struct DataDir {
     full_sync_settings: [String; FULL_SYNC_SETTINGS.len()],
 }
 
+/// How much of its data a master had on disk when it exited.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Saved {
+    /// It did not shut down cleanly.
+    Unknown,
+    /// It shut down with all of its keys on disk.
+    All,
+    /// It shut down without any keys, so files without keys have lost nothing.
+    NoKeys,
+}
+
 /// The settings that delay a full synchronization: name, default, and the value that withholds it.
 const FULL_SYNC_SETTINGS: [(&str, &str, &str); 3] = [
     ("repl-diskless-sync", "yes", "yes"),
@@ -198,21 +209,27 @@ impl DataDir {
     }
 
     /// Records that the server was ahead of its replicas when it exited, so that it remains the master at its next
-    /// start. `is_complete` means that it shut down with all of its data on disk.
+    /// start.
     ///
     /// # Errors
     /// The marker file cannot be written.
-    pub fn mark_ahead(&self, is_complete: bool) -> io::Result<()> {
-        fs::write(
-            self.dir.join(AHEAD_MARKER_FILE),
-            if is_complete { COMPLETE } else { "" },
-        )
+    pub fn mark_ahead(&self, saved: Saved) -> io::Result<()> {
+        let text = match saved {
+            Saved::Unknown => "",
+            Saved::All => COMPLETE,
+            Saved::NoKeys => NO_KEYS,
+        };
+        fs::write(self.dir.join(AHEAD_MARKER_FILE), text)
     }
 
-    /// Whether the marker of `mark_ahead` was written with `is_complete`.
+    /// What the marker of `mark_ahead` says about the files.
     #[must_use]
-    pub fn is_complete(&self) -> bool {
-        fs::read_to_string(self.dir.join(AHEAD_MARKER_FILE)).is_ok_and(|text| text == COMPLETE)
+    pub fn saved(&self) -> Saved {
+        match fs::read_to_string(self.dir.join(AHEAD_MARKER_FILE)).as_deref() {
+            Ok(COMPLETE) => Saved::All,
+            Ok(NO_KEYS) => Saved::NoKeys,
+            _ => Saved::Unknown,
+        }
     }
 
     /// Whether the marker of `mark_ahead` exists.
@@ -252,6 +269,7 @@ const CERTIFICATE: &str = "tls-cert-file";
 /// The marker file of `mark_ahead`, in the data directory.
 const AHEAD_MARKER_FILE: &str = "quorate-ahead";
 const COMPLETE: &str = "complete";
+const NO_KEYS: &str = "empty";
 /// The longest time from the last write to a shutdown snapshot, through its sync, to the process's exit.
 const SAVED_WITHIN: Duration = Duration::from_secs(10);
 

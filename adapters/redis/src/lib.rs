@@ -40,7 +40,7 @@ pub use application::Application;
 pub use backup::Backup;
 pub use client::Client;
 pub use conflict_counts::Conflicts;
-pub use data_dir::{AofEnd, Checkpoint, Checkpoints, DataDir, Divergence};
+pub use data_dir::{AofEnd, Checkpoint, Checkpoints, DataDir, Divergence, Saved};
 pub use error::{NodeQueryError, ParseError, StepError, TlsError};
 pub use keyspace::{ACCOUNT_MARKER, DumpedKey, Keyspace};
 pub use mover::{Footprint, Memory, SlotMigrator};

@@ -8,7 +8,7 @@ use quorate_chaos::redis::{Cluster, Layout, Server, persisted};
 use quorate_chaos::wait::until;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::{promoted, up, with_agents, write_many};
+use crate::{TAG, promoted, up, with_agents, write_many};
 
 const AOF: &str = "appendonlydir/appendonly.aof.1.incr.aof";
 
@@ -50,6 +50,42 @@ fn lets_its_replica_lead(mut cluster: Cluster, count: &str, why: &str) -> Result
     until("a replica", || cluster.master().follows(cluster.replica()))?;
     ensure!(cluster.call(count)? == "1000");
     cluster.heals()
+}
+
+/// Stops the master in order while its replica is gone.
+fn stop_without_a_replica(cluster: &mut Cluster) -> Result<()> {
+    cluster.replica_mut().kill()?;
+    cluster.master().terminate()?;
+    until("the agent's exit", || cluster.master_mut().has_ended())?;
+    cluster.master_mut().kill()
+}
+
+/// Regression: it waited for its replica, as a master that has lost its files does.
+///
+/// Scenario: A Redis master whose shard has no keys is restarted while its replica's host is dead. It serves again.
+#[test]
+fn a_master_that_was_stopped_without_keys_starts_without_its_replica() -> Result<()> {
+    let mut cluster = with_agents()?;
+    cluster.master().call("FLUSHALL")?;
+    let old_aof = cluster.master().folder.join(AOF);
+    cluster.master().call("BGREWRITEAOF")?;
+    until("an AOF without the old writes", || Ok(!old_aof.exists()))?;
+    stop_without_a_replica(&mut cluster)?;
+    cluster.master_mut().start()?;
+    until("the shard", || Ok(cluster.call(&format!("EXISTS {TAG}absent"))? == "0"))
+}
+
+/// Scenario: A Redis master's files are deleted while it runs, and it is restarted while its replica is gone. It does not
+/// count as a master without keys, and does not wipe its replica.
+#[test]
+fn a_master_that_was_stopped_without_its_files_waits_for_its_replica() -> Result<()> {
+    let mut cluster = with_agents()?;
+    let count = write_many(&cluster)?;
+    Cluster::replicated(cluster.master())?;
+    cluster.servers.iter().try_for_each(|it| persisted(&it.address()))?;
+    fs::remove_dir_all(cluster.master().folder.join("appendonlydir"))?;
+    stop_without_a_replica(&mut cluster)?;
+    lets_its_replica_lead(cluster, &count, "waits: it has no data")
 }
 
 /// Scenario: A Redis master has lost its AOF, and still has a snapshot, which it would not load. It does not wipe its

@@ -1,6 +1,6 @@
 //! The settings and state that all tasks of a Redis agent share.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,6 +45,8 @@ pub(super) struct Agent {
     pub(super) node: Arc<Node<AgentReport>>,
     /// The recent replication offsets of the current server process.
     pub(super) offsets: RefCell<Offsets>,
+    /// Whether the server reported no keys just before its planned stop.
+    pub(super) stopped_without_keys: Cell<bool>,
     pub(super) takeovers: Takeovers,
 }
 

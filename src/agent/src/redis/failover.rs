@@ -7,6 +7,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use quorate_model::redis::{Observation, Observations, TakeoverCause};
+use quorate_redis::Saved;
 use tokio::time::sleep;
 use tracing::warn;
 
@@ -66,8 +67,13 @@ pub(super) async fn after_exit(agent: &Agent, exit: Exit) -> bool {
                     "master {} has exited and is not replaced ({why}). Start it again with its data",
                     own.id
                 );
-                // `Saved` is a shutdown with all data on disk.
-                if let Err(error) = data_dir.mark_ahead(exit == Exit::Saved) {
+                let saved = match exit {
+                    // The files alone do not show that: they may have been deleted while the server ran.
+                    Exit::Saved if agent.stopped_without_keys.get() && !data_dir.has_data() => Saved::NoKeys,
+                    Exit::Saved => Saved::All,
+                    _ => Saved::Unknown,
+                };
+                if let Err(error) = data_dir.mark_ahead(saved) {
                     warn!("cannot record that for the next start: {error}");
                 }
             }

@@ -17,7 +17,7 @@ use quorate_api::clock::Clock;
 use quorate_api::files::disk_space;
 use quorate_model::redis::{NodeId, Observation, Observations, Step, TakeoverCause};
 use quorate_planner::redis::{AofExtent, StartDecision, decide_start, examine, has_stalled_replica, replicas_of};
-use quorate_redis::{Checkpoint, Checkpoints, Client, DataDir, Divergence};
+use quorate_redis::{Checkpoint, Checkpoints, Client, DataDir, Divergence, Saved};
 use tokio::time::{sleep, timeout};
 
 use super::agent::{Agent, LOG_EVERY, POLL_EVERY};
@@ -45,7 +45,7 @@ pub(super) struct Recovery<'a> {
 }
 
 pub(super) fn has_all_data(data_dir: &DataDir) -> bool {
-    data_dir.has_data() && !data_dir.is_aof_truncated()
+    (data_dir.has_data() || data_dir.saved() == Saved::NoKeys) && !data_dir.is_aof_truncated()
 }
 
 impl<'a> Recovery<'a> {
@@ -106,7 +106,7 @@ impl<'a> Recovery<'a> {
         DataDirState {
             has_all_data: true,
             keeps_role: self.data_dir.is_ahead(),
-            is_complete: self.data_dir.is_complete(),
+            is_complete: self.data_dir.saved() != Saved::Unknown,
             may_restart: intact.is_some()
                 && !self.agent.options.restart_timeout.is_zero()
                 && self.data_dir.fallback().is_none(),

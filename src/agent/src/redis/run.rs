@@ -3,7 +3,7 @@
 //! Among the tasks beside the server, `recovery` saves writes that only a crashed master's AOF has, `eligibility` bars
 //! an excluded replica from elections, and `bootstrap` keeps a new, empty server from wiping replicas.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
 use std::future::pending;
 use std::process::ExitStatus;
@@ -51,6 +51,7 @@ pub fn serve(
         let agent = Agent {
             takeovers: Takeovers::load(node.clone()),
             offsets: RefCell::default(),
+            stopped_without_keys: Cell::default(),
             client,
             data_dir,
             options,
@@ -115,6 +116,7 @@ async fn run_process(agent: &Agent, is_restart: bool, signals: &mut StopSignals)
     let certificate = data_dir.certificate().map(|(content, _)| content);
     data_dir.clear_aof_end();
     agent.offsets.take();
+    agent.stopped_without_keys.take();
     let mut server = Process::start(&command_line(options, is_new), &[])?;
     agent.node.started();
     let pid = server.pid();

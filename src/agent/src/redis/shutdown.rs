@@ -18,6 +18,9 @@ pub(super) async fn stop(agent: &Agent, server: &mut Process) -> Result<ExitStat
     let deadline = Instant::now() + RETRY_MAX;
     while let Some((own, _)) = agent.data_dir.membership() {
         let observations = agent.poll_cluster().await;
+        let observed = observations.get(&agent.data_dir.address);
+        let is_empty = matches!(observed, Some(Observation::Reachable(view)) if view.keys == 0);
+        agent.stopped_without_keys.set(is_empty);
         if let Some(step) = agent.decide(|rules| rules.hand_over(&own.id, &observations)) {
             let outcome = agent.promote(&step, TakeoverCause::Stopping, &observations).await;
             tracing::info!("{outcome}");
