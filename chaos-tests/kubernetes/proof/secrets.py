@@ -142,7 +142,8 @@ def a_rotation_is_forced_while_a_machine_is_dead():
     command = ["quorate", "secrets", "rotate", folder("cluster"), "accounts/shop", "--patience", "5"]
     run(*command, limit=1200)
     node = faults.machine_of_primary()
-    with ledger.watched(hit=[node], may_fail=["service"]):
+    # The Redis masters that have lost their replica restart without a handover, as the manual says.
+    with ledger.watched(hit=[node], may_fail=["service", "redis"]):
         with faults.without(node, "kill"):
             until("the node is not ready", lambda: not is_ready(api(f"/api/v1/nodes/{node}")))
             assert f"host {node} cannot be reached" in refusal(*command, "--finish")
