@@ -3,8 +3,8 @@
 #
 #   scripts/setup.sh          for `make demo`: compiler, MariaDB, Redis and, if it can be downloaded, SeaweedFS
 #   scripts/setup.sh --bundle for `make bundle`: only the compiler
-#   scripts/setup.sh --dev    for `make test` as well: rustfmt, clippy, strace, a browser, SeaweedFS, and the languages of the clients that the
-#                             router is tested with; cargo-nextest, cargo-deny and the script linters (install-tools.sh)
+#   scripts/setup.sh --dev    for `make test` as well: rustfmt, clippy, strace, a browser, SeaweedFS, cargo-nextest, cargo-deny
+#                             and the script linters (install-tools.sh). It requires the toolchains of the test clients
 #   scripts/setup.sh --triton for `quorate lab up --triton` as well: SeaweedFS, and Triton for CPUs (--dev includes both)
 #   scripts/setup.sh --bench  for the benchmarks as well: sysbench, h2load, HAProxy, nginx, nutcracker, Envoy
 #   scripts/setup.sh --redis72 for `make test-redis72` as well: Redis 7.2
@@ -18,7 +18,9 @@
 # Safe to run again: with everything in place it changes nothing and needs no privilege.
 set -euo pipefail
 
-readonly RUST_MIN=1.94.1
+readonly RUST_MIN=1.100
+# For the tests only.
+readonly GCC_MIN=16 PYTHON_MIN=3.15 GO_MIN=1.27 NODE_MIN=26 JAVA_MIN=25 MAVEN_MIN=3.10
 readonly MARIADB_MIN=10.11.9
 readonly REDIS_MIN=7.0
 # First on the PATH of this script and of the Makefile.
@@ -54,6 +56,31 @@ rust_tools() {
   have rustup || die "${missing[*]} missing: install them beside your rustc"
   say "adding to the Rust toolchain: ${missing[*]}"
   rustup component add "${missing[@]}"
+}
+
+# Adds to `problems` unless the first number that the command prints is at least MINIMUM.
+check_toolchain() { # check_toolchain NAME MINIMUM COMMAND...
+  local found
+  found=$("${@:3}" 2>/dev/null | grep -oE '[0-9]+(\.[0-9]+)*' | sed -n 1p) || true
+  at_least "$found" "$2" || problems+=("$1 $2 or later: $3 is ${found:-missing}")
+}
+
+# Debian's packages are too old, and another compiler or Python first on PATH is the developer's choice, so none is installed.
+check_toolchains() { # check_toolchains --dev|--kubernetes
+  local problems=() PATH=$PATH:/usr/local/go/bin
+  check_toolchain GCC "$GCC_MIN" cc -dumpfullversion
+  check_toolchain Python "$PYTHON_MIN" python3 --version
+  if [ "$1" = --dev ]; then
+    check_toolchain Go "$GO_MIN" go version
+    check_toolchain Node.js "$NODE_MIN" node --version
+    have npm || problems+=("Node.js $NODE_MIN or later: npm is missing")
+    check_toolchain Java "$JAVA_MIN" javac --version
+    check_toolchain Java "$JAVA_MIN" java --version
+    check_toolchain Maven "$MAVEN_MIN" mvn --batch-mode --version
+  fi
+  [ ${#problems[@]} -gt 0 ] || return 0
+  die "the tests need$(printf '\n       %s' "${problems[@]}")
+       Install these, put them first on PATH and repeat the command. \`make demo\` and \`make bundle\` do not need them."
 }
 
 dev_tools() {
@@ -127,13 +154,6 @@ missing_packages() { # missing_packages [--dev|--bench|--compat]
   # To download SeaweedFS's release archive.
   have weed || have micromamba || have curl || printf 'curl ca-certificates\n'
   if [ "${1:-}" = --dev ]; then
-    # Of these any version of the last years will do; the clients themselves are pinned beside the tests.
-    python3 -c 'import ensurepip, venv' >/dev/null 2>&1 || printf 'python3-venv\n'
-    have node || printf 'nodejs\n'
-    have npm || printf 'npm\n'
-    have go || [ -x /usr/local/go/bin/go ] || printf 'golang-go\n'
-    { have java && have javac; } || printf 'default-jdk-headless\n'
-    have mvn || printf 'maven\n'
     # For power cuts.
     have xfs_io || printf 'xfsprogs\n'
     have mkfs.btrfs || printf 'btrfs-progs\n'
@@ -316,6 +336,7 @@ main() {
     have cc || install gcc libc6-dev
     return
   fi
+  [[ ! ${1:-} =~ ^--(dev|kubernetes)$ ]] || check_toolchains "$1"
   check_servers
   [ "${1:-}" != --dev ] || rust_tools
   packages=$(missing_packages "${1:-}" | tr '\n' ' ')

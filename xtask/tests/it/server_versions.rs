@@ -1,4 +1,4 @@
-//! `setup.sh` on distributions whose MariaDB, Redis or glibc is too old.
+//! `setup.sh` on distributions whose MariaDB, Redis, glibc or toolchains are too old.
 
 use std::fs;
 
@@ -32,6 +32,56 @@ fn install_mariadb(machine: &Machine, version: &str) {
     for name in ["mariadbd", "mariadb", "mariadb-install-db", "mariadb-backup"] {
         machine.mock(&format!("bin/{name}"), &format!("echo {name} Ver {version}-MariaDB"));
     }
+}
+
+/// The oldest toolchains that `--dev` accepts.
+pub(crate) fn install_toolchains(machine: &Machine) {
+    for (name, version) in [
+        ("cc", "16.1.0"),
+        ("python3", "Python 3.15.0"),
+        ("go", "go version go1.27.0 linux/amd64"),
+        ("node", "v26.0.0"),
+        ("npm", "11.0.0"),
+        ("javac", "javac 25"),
+        ("java", "openjdk 25 2025-09-16"),
+        ("mvn", "Apache Maven 3.10.0"),
+    ] {
+        machine.mock(&format!("bin/{name}"), &format!("echo {version}"));
+    }
+}
+
+#[test]
+fn rust_versions_are_compared_as_numbers() {
+    let machine = offering("(none)", "(none)");
+    machine.mock("bin/getconf", "echo glibc 2.36");
+    for (version, code) in [("1.99.0", 1), ("1.100.0", 0), ("1.100.1", 0), ("1.101.0-nightly", 0)] {
+        machine.mock("bin/rustc", &format!("echo rustc {version}"));
+        let output = machine.assert_run("setup.sh --bundle", code, &[]);
+        assert_eq!(output.contains("too old"), code == 1, "{output}");
+    }
+}
+
+#[test]
+fn old_or_missing_toolchains_stop_the_tests_but_not_the_demo() {
+    let machine = offering("1:10.11.9", "5:7.0.15");
+    install_toolchains(&machine);
+    machine.mock("bin/cc", "echo 12.2.0");
+    machine.mock("bin/python3", "echo Python 3.9.2");
+    machine.mock("bin/go", "echo go version go1.19.8 linux/amd64");
+    machine.mock("bin/mvn", "echo Apache Maven 3.9.16");
+    fs::remove_file(machine.path("bin/node")).unwrap();
+    let expected = [
+        "GCC 16 or later: cc is 12.2.0",
+        "or later: python3 is 3.9.2",
+        "Go 1.27 or later: go is 1.19.8",
+        "Node.js 26 or later: node is missing",
+        "Maven 3.10 or later: mvn is 3.9.16",
+    ];
+    let output = machine.assert_run("setup.sh --dev", 1, &expected);
+    assert!(!output.contains("Java"), "{output}");
+    assert_eq!(machine.read("sudo"), "");
+
+    machine.assert_run("setup.sh", 0, &[]);
 }
 
 #[test]

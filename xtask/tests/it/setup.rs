@@ -12,6 +12,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use crate::machine::Machine;
+use crate::server_versions::install_toolchains;
 
 const AMD64: &str = "/4.18/linux_amd64.tar.gz";
 const WEED: &str = "#!/bin/sh\necho version 4.18\n";
@@ -183,12 +184,13 @@ fn an_archive_without_a_working_weed_installs_nothing() {
 #[test]
 fn weed_is_optional_for_the_demo_and_required_for_the_tests() {
     let machine = Machine::new();
-    let present = "cargo cc mariadb mariadb-install-db mariadb-backup redis-cli python3 node npm go java \
-                   javac mvn strace nft pkill ss chromedriver promtool shellcheck age zstd rclone prometheus-alertmanager";
+    let present = "cargo mariadb mariadb-install-db mariadb-backup redis-cli strace nft pkill ss chromedriver promtool \
+                   shellcheck age zstd rclone prometheus-alertmanager";
     for name in present.split(' ') {
         machine.mock(&format!("bin/{name}"), "");
     }
     machine.mock("bin/rustc", "echo rustc 1.999.0");
+    install_toolchains(&machine);
     machine.mock("bin/mariadbd", "echo mariadbd Ver 11.8.0");
     machine.mock("bin/redis-server", "echo Redis server v=7.0.15");
     // An unprivileged user: the script cannot install Debian packages.
