@@ -16,7 +16,7 @@ pub fn wrapper(folder: &Path, offset_ms: i64) -> Result<Vec<PathBuf>> {
     fs::write(&source, include_str!("wrong_clock.c"))?;
     let mut compiler = Command::new("cc");
     let output = compiler
-        .args(["-shared", "-fPIC", "-o"])
+        .args(["-std=c23", "-shared", "-fPIC", "-o"])
         .args([&library, &source])
         .output()?;
     ensure!(output.status.success(), "cc: {output:?}");

@@ -1,5 +1,6 @@
 /* Preloaded into a router. While the file QUORATE_TEST_BROKEN_ROUTE holds two ports, its connections to the first go
  * to the second on the same address, where the test accepts them and never answers. */
+#define _DEFAULT_SOURCE
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -18,7 +18,7 @@ fn with_breakable_route(cluster: &mut Cluster) -> Result<PathBuf> {
     fs::write(&source, include_str!("broken_route.c"))?;
     let mut compiler = Command::new("cc");
     let output = compiler
-        .args(["-shared", "-fPIC", "-o"])
+        .args(["-std=c23", "-shared", "-fPIC", "-o"])
         .args([&library, &source])
         .output()?;
     ensure!(output.status.success(), "cc: {output:?}");
