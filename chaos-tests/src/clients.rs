@@ -3,14 +3,14 @@
 //! Their sources lie beside a test in folders named after the languages. What they need is installed below the target folder on
 //! first use. A test fails if its runtime or packages are unavailable.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use quorate_testkit::program;
 
 /// Of Maven, what gets a package; pinned as the packages are.
-const COPY: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy";
+const COPY: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy";
 
 /// Longest run of a program, in seconds.
 const RUN_MAX: &str = "300";
@@ -34,7 +34,8 @@ impl Clients {
         })
     }
 
-    /// `python/run.py` with the packages of `python/requirements.txt`.
+    /// `python/run.py` with the packages of `python/requirements.txt`, in an environment that is rebuilt when they or
+    /// the version of Python change.
     pub fn python(&self) -> Result<Command> {
         self.make_python().with_context(|| set_up_failed("Python"))
     }
@@ -42,13 +43,13 @@ impl Clients {
     fn make_python(&self) -> Result<Command> {
         let (sources, place) = (self.sources.join("python"), self.place("python")?);
         let (python, installed) = (place.join("bin/python"), place.join("installed.txt"));
-        let wanted = std::fs::read(sources.join("requirements.txt"))?;
-        if !std::fs::read(&installed).is_ok_and(|before| before == wanted) {
-            output(
-                Command::new(program("python3", "python3-venv")?)
-                    .args(["-m", "venv"])
-                    .arg(&place),
-            )?;
+        // Tests in other processes share the environment, and rebuilding clears it.
+        let lock = File::create(place.with_extension("lock"))?;
+        lock.lock()?;
+        let version = output(Command::new("python3").arg("--version"))?;
+        let wanted = version + &std::fs::read_to_string(sources.join("requirements.txt"))?;
+        if !std::fs::read_to_string(&installed).is_ok_and(|before| before == wanted) {
+            output(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&place))?;
             let install = ["-m", "pip", "install", "--quiet", "--requirement"];
             output(
                 Command::new(&python)
@@ -78,28 +79,22 @@ impl Clients {
         }
         if !fresh {
             let install = ["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--silent"];
-            output(Command::new(program("npm", "npm")?).args(install).current_dir(&place))?;
+            output(Command::new("npm").args(install).current_dir(&place))?;
         }
-        let mut command = bounded(&program("node", "nodejs")?);
+        let mut command = bounded(Path::new("node"));
         command.arg(place.join("run.js"));
         Ok(command)
     }
 
-    /// The module in `go`. Debian 12 has Go 1.19, which is too old for the newer versions of some libraries.
+    /// The module in `go`.
     pub fn go(&self) -> Result<Command> {
         self.make_go().with_context(|| set_up_failed("Go"))
     }
 
     fn make_go(&self) -> Result<Command> {
         let binary = self.place("go")?.join("run");
-        let debian = Path::new("/usr/local/go/bin/go");
-        let go = if Command::new("go").arg("version").output().is_ok() {
-            Path::new("go")
-        } else if debian.exists() {
-            debian
-        } else {
-            bail!("there is no Go; install golang-go");
-        };
+        let on_path = Command::new("go").arg("version").output().is_ok();
+        let go = if on_path { "go" } else { "/usr/local/go/bin/go" };
         let mut build = Command::new(go);
         build.args(["build", "-o"]).arg(&binary).arg(".");
         output(build.env("GOTOOLCHAIN", "local").current_dir(self.sources.join("go")))?;
@@ -120,15 +115,19 @@ impl Clients {
             };
             let file = place.join(format!("{name}-{version}.jar"));
             if !file.exists() {
-                let mut get = Command::new(program("mvn", "maven")?);
+                let mut get = Command::new("mvn");
                 get.args(["-q", "-B", COPY]).arg(format!("-Dartifact={package}"));
                 output(get.arg(format!("-DoutputDirectory={}", place.display())))?;
             }
             parts.push(file);
         }
         let path = std::env::join_paths(parts)?;
-        let mut compile = Command::new(program("javac", "default-jdk-headless")?);
-        compile.arg("-cp").arg(&path).arg("-d").arg(&place);
+        let mut compile = Command::new("javac");
+        compile
+            .args(["--release", "25", "-cp"])
+            .arg(&path)
+            .arg("-d")
+            .arg(&place);
         output(compile.arg(sources.join("Suite.java")))?;
         let mut command = bounded(Path::new("java"));
         // It lives for seconds: what compiles well takes longer than it saves.
@@ -186,7 +185,7 @@ pub fn same(directly: &str, through: &str) -> Result<()> {
 
 fn set_up_failed(language: &str) -> String {
     format!(
-        "cannot set up the {language} client: `scripts/setup.sh --dev` installs its runtime, \
+        "cannot set up the {language} client: `scripts/setup.sh --dev` checks its runtime, \
          and the first run needs access to its package registry"
     )
 }

@@ -3,6 +3,7 @@
 Each library is imported on first use, because most steps need none and boto3 takes a second to load.
 """
 
+import os
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -47,7 +48,8 @@ class Redis:
     def __init__(self):
         import redis
 
-        self.redis = redis.Redis("127.0.0.1", password=secret("redis"), socket_timeout=TIMEOUT_S)
+        once = redis.retry.Retry(redis.backoff.NoBackoff(), 0)
+        self.redis = redis.Redis("127.0.0.1", password=secret("redis"), socket_timeout=TIMEOUT_S, retry=once)
 
     def create(self):
         self.redis.dbsize()
@@ -66,6 +68,7 @@ class S3:
         import boto3
         from botocore.config import Config
 
+        os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
         config = Config(retries={"total_max_attempts": 1}, read_timeout=TIMEOUT_S, proxies={})
         login = {"aws_access_key_id": "app", "aws_secret_access_key": secret("s3")}
         self.s3 = boto3.client("s3", "us-east-1", endpoint_url="http://127.0.0.1:8333", config=config, **login)

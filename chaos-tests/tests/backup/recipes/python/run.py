@@ -314,6 +314,7 @@ def copy_s3(stack, lab, port):
 
 
 def main():
+    os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
     engine, folder, *numbers = sys.argv[1:]
     lab = json.loads(Path(folder, "lab.json").read_text())
     with tempfile.TemporaryDirectory() as work, contextlib.chdir(work), contextlib.ExitStack() as stack:

@@ -59,7 +59,7 @@ func values(r *redis.Client) {
 func together(r *redis.Client) {
 	step("pipeline", func() (any, error) {
 		return each(r.Pipelined(ctx, func(pipe redis.Pipeliner) error {
-			for n := 0; n < 50; n++ {
+			for n := range 50 {
 				pipe.IncrBy(ctx, fmt.Sprint("go:p", n%9), int64(n))
 			}
 			pipe.LPush(ctx, "go:p1", 1)

@@ -27,7 +27,7 @@ public final class Suite {
     }
   }
 
-  private static void values(JedisPooled jedis) {
+  private static void values(RedisClient jedis) {
     step("set", () -> jedis.set("j:a", "zwölf", SetParams.setParams().ex(100).nx()));
     step("get", () -> List.of(jedis.get("j:a"), jedis.exists("j:a")));
     step("bytes", () -> List.of(jedis.set("j:b".getBytes(), new byte[] {0, -1, 13, 10}), jedis.get("j:b".getBytes())));
@@ -38,7 +38,7 @@ public final class Suite {
     step("wrong type", () -> jedis.incr("j:h"));
     step("stream", () -> {
       StreamEntryID id = jedis.xadd("j:x", Map.of("a", "1"), XAddParams.xAddParams().id("1-1"));
-      jedis.xgroupCreate("j:x", "workers", new StreamEntryID("0"), false);
+      jedis.xgroupCreate("j:x", "workers", new StreamEntryID("0-0"), false);
       var read = jedis.xreadGroup("workers", "w", XReadGroupParams.xReadGroupParams().count(5), Map.of("j:x", StreamEntryID.XREADGROUP_UNDELIVERED_ENTRY));
       return List.of(id, read, jedis.xack("j:x", "workers", id));
     });
@@ -47,7 +47,7 @@ public final class Suite {
     step("unknown digest", () -> jedis.evalsha("0".repeat(40), List.of("j:k"), List.of()));
   }
 
-  private static void together(JedisPooled jedis) {
+  private static void together(RedisClient jedis) {
     step("pipeline", () -> {
       try (var pipeline = jedis.pipelined()) {
         for (int n = 0; n < 50; n++) pipeline.incrBy("j:p" + n % 9, n);
@@ -75,7 +75,7 @@ public final class Suite {
     }
   }
 
-  private static void waiting(JedisPooled jedis, Jedis alone) {
+  private static void waiting(RedisClient jedis, Jedis alone) {
     step("queue", () -> {
       LATER.schedule(() -> jedis.rpush("j:q", "job"), 200, TimeUnit.MILLISECONDS);
       return jedis.blpop(20, "j:q");
@@ -113,8 +113,10 @@ public final class Suite {
     HostAndPort server = new HostAndPort(args[0], Integer.parseInt(args[1]));
     for (RedisProtocol protocol : new RedisProtocol[] {null, RedisProtocol.RESP3}) {
       System.out.println("protocol " + protocol);
-      var config = DefaultJedisClientConfig.builder().clientName("app").protocol(protocol).build();
-      try (JedisPooled jedis = new JedisPooled(server, config); Jedis alone = new Jedis(server, config)) {
+      // Without a protocol and negotiation, it sends no HELLO and speaks RESP2.
+      var config = DefaultJedisClientConfig.builder().clientName("app").protocol(protocol).autoNegotiateProtocol(false).build();
+      try (RedisClient jedis = RedisClient.builder().hostAndPort(server).clientConfig(config).build();
+          Jedis alone = new Jedis(server, config)) {
         jedis.flushAll();
         values(jedis);
         together(jedis);

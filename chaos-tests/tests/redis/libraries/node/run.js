@@ -92,20 +92,21 @@ async function nodeRedis(options) {
   const client = createClient({ socket: { host, port }, ...options });
   client.on("error", (error) => console.log("  client", error.name, error.message));
   await client.connect();
+  const pool = await client.createPool().connect();
   await client.flushAll();
-  await step("set", () => client.set("nr:a", "1", { EX: 100, NX: true }));
+  await step("set", () => client.set("nr:a", "1", { expiration: { type: "EX", value: 100 }, condition: "NX" }));
   await step("at once", () => Promise.all([...Array(50).keys()].map((n) => client.incrBy(`nr:n${n % 7}`, n))));
   await step("hash", async () => [await client.hSet("nr:h", { a: 1, b: 2 }), await client.hGetAll("nr:h")]);
   await step("multi", () => client.multi().set("{nr}x", 1).incr("{nr}x").exec());
   await step("pipeline", () => client.multi().set("nr:y", 1).get("nr:n1").execAsPipeline());
   await step("watch in vain", () =>
-    client.executeIsolated(async (alone) => {
+    pool.execute(async (alone) => {
       await alone.watch("{nr}x");
       await client.set("{nr}x", 5);
       return alone.multi().incr("{nr}x").exec();
     }));
   await step("queue", async () => {
-    const found = client.executeIsolated((alone) => alone.blPop("nr:q", 20));
+    const found = pool.execute((alone) => alone.blPop("nr:q", 20));
     await client.rPush("nr:q", "job");
     return found;
   });
@@ -121,21 +122,24 @@ async function nodeRedis(options) {
   });
   await step("scan", async () => {
     const found = [];
-    for await (const key of client.scanIterator({ MATCH: "nr:n*", COUNT: 3 })) found.push(key);
+    for await (const keys of client.scanIterator({ MATCH: "nr:n*", COUNT: 3 })) found.push(...keys);
     return found.sort();
   });
   await step("stream", async () => [await client.xAdd("nr:s", "1-1", { a: "1" }), await client.xRead({ key: "nr:s", id: "0" }, { BLOCK: 10 })]);
   await step("wrong type", () => client.lPush("nr:h", "1"));
+  await pool.close();
   await step("quit", () => client.quit());
 }
 
 (async () => {
-  for (const options of [{}, { enableAutoPipelining: true, lazyConnect: true, connectionName: "app" }, { keyPrefix: "{mine}" }]) {
-    console.log("ioredis", shown(options));
-    await ioredis(options);
+  for (const protocol of [2, 3]) {
+    for (const options of [{}, { enableAutoPipelining: true, lazyConnect: true, connectionName: "app" }, { keyPrefix: "{mine}" }]) {
+      console.log("ioredis", protocol, shown(options));
+      await ioredis({ protocol, ...options });
+    }
+    console.log("node-redis", protocol);
+    await nodeRedis({ RESP: protocol, name: "app", pingInterval: 1000 });
   }
-  console.log("node-redis");
-  await nodeRedis({ name: "app", pingInterval: 1000 });
 })().catch((error) => {
   console.error(error);
   process.exitCode = 1;

@@ -156,7 +156,8 @@ for protocol in (2, 3):
     for decode in (False, True):
         print("protocol", protocol, decode)
         client = redis.Redis(
-            host, port, protocol=protocol, decode_responses=decode, encoding_errors="replace", retry=Retry(NoBackoff(), 0)
+            host, port, protocol=protocol, decode_responses=decode, encoding_errors="replace", retry=Retry(NoBackoff(), 0),
+            socket_timeout=None,
         )
         client.flushall()
         for part in (values, collections, streams, together, programs, waiting, walks):

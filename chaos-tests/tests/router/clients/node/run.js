@@ -90,7 +90,11 @@ async function main() {
       await step(connections, ...parts.slice(1));
     } catch (error) {
       console.log('  error', error.code, error.errno, error.sqlState, error.sqlMessage || error.message);
-      if (error.fatal) delete connections[parts[1]];
+      if (error.fatal) {
+        // After a refused change of user its socket stays open, which would keep this program running.
+        connections[parts[1]]?.destroy();
+        delete connections[parts[1]];
+      }
     }
   }
   await Promise.all(Object.values(connections).map((conn) => conn.end()));

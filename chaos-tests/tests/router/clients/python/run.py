@@ -24,6 +24,7 @@ def connect(user="compat"):
         local_infile=True,
         autocommit=None,
         client_flag=CLIENT.MULTI_STATEMENTS,
+        ssl_disabled=not ca,
         ssl_ca=ca,
         ssl_verify_cert=True if ca else None,
         ssl_verify_identity=True if ca else None,

@@ -20,7 +20,7 @@ import (
 
 var ctx = context.Background()
 
-func step(name string, action func() (interface{}, error)) {
+func step(name string, action func() (any, error)) {
 	fmt.Println(name)
 	value, err := action()
 	if err != nil {
@@ -31,7 +31,7 @@ func step(name string, action func() (interface{}, error)) {
 	fmt.Printf("  %v\n", value)
 }
 
-func digest(from io.Reader) (interface{}, error) {
+func digest(from io.Reader) (any, error) {
 	all, err := io.ReadAll(from)
 	return fmt.Sprintf("%d %x", len(all), md5.Sum(all)), err
 }
@@ -42,20 +42,20 @@ func main() {
 	if err != nil {
 		panic(err)
 	}
-	step("create", func() (interface{}, error) { return "", client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{}) })
-	step("exists", func() (interface{}, error) { return client.BucketExists(ctx, bucket) })
-	step("exists not", func() (interface{}, error) { return client.BucketExists(ctx, bucket+"-none") })
+	step("create", func() (any, error) { return "", client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{}) })
+	step("exists", func() (any, error) { return client.BucketExists(ctx, bucket) })
+	step("exists not", func() (any, error) { return client.BucketExists(ctx, bucket+"-none") })
 	for _, size := range []int{0, 1, 100_000, 17 << 20} {
 		content := bytes.Repeat([]byte{byte(size), 7, 13}, size/3+1)[:size]
 		name := fmt.Sprint("dir/", size)
 		// Without a size it is streamed in parts; with one it is signed chunk by chunk.
 		for _, told := range []int64{int64(size), -1} {
-			step(fmt.Sprint("put ", name, " ", told), func() (interface{}, error) {
+			step(fmt.Sprint("put ", name, " ", told), func() (any, error) {
 				options := minio.PutObjectOptions{ContentType: "x/y", UserMetadata: map[string]string{"Who": "me"}, PartSize: 5 << 20}
 				info, err := client.PutObject(ctx, bucket, name, bytes.NewReader(content), told, options)
 				return fmt.Sprint(info.ETag, " ", info.Size), err
 			})
-			step("get", func() (interface{}, error) {
+			step("get", func() (any, error) {
 				object, err := client.GetObject(ctx, bucket, name, minio.GetObjectOptions{})
 				if err != nil {
 					return nil, err
@@ -65,7 +65,7 @@ func main() {
 			})
 		}
 	}
-	step("seek", func() (interface{}, error) {
+	step("seek", func() (any, error) {
 		object, err := client.GetObject(ctx, bucket, "dir/100000", minio.GetObjectOptions{})
 		if err != nil {
 			return nil, err
@@ -76,12 +76,12 @@ func main() {
 		}
 		return digest(object)
 	})
-	step("stat", func() (interface{}, error) {
+	step("stat", func() (any, error) {
 		info, err := client.StatObject(ctx, bucket, "dir/1", minio.StatObjectOptions{})
 		return fmt.Sprint(info.Size, info.ETag, info.ContentType, info.UserMetadata), err
 	})
-	step("stat nothing", func() (interface{}, error) { return client.StatObject(ctx, bucket, "none", minio.StatObjectOptions{}) })
-	step("tags", func() (interface{}, error) {
+	step("stat nothing", func() (any, error) { return client.StatObject(ctx, bucket, "none", minio.StatObjectOptions{}) })
+	step("tags", func() (any, error) {
 		given, _ := tags.MapToObjectTags(map[string]string{"a": "b"})
 		if err := client.PutObjectTagging(ctx, bucket, "dir/1", given, minio.PutObjectTaggingOptions{}); err != nil {
 			return nil, err
@@ -89,11 +89,11 @@ func main() {
 		found, err := client.GetObjectTagging(ctx, bucket, "dir/1", minio.GetObjectTaggingOptions{})
 		return fmt.Sprint(found), err
 	})
-	step("copy", func() (interface{}, error) {
+	step("copy", func() (any, error) {
 		info, err := client.CopyObject(ctx, minio.CopyDestOptions{Bucket: bucket, Object: "copy"}, minio.CopySrcOptions{Bucket: bucket, Object: "dir/1"})
 		return info.ETag, err
 	})
-	step("list", func() (interface{}, error) {
+	step("list", func() (any, error) {
 		var names []string
 		for object := range client.ListObjects(ctx, bucket, minio.ListObjectsOptions{Recursive: true, MaxKeys: 2}) {
 			if object.Err != nil {
@@ -104,7 +104,7 @@ func main() {
 		sort.Strings(names)
 		return strings.Join(names, ", "), nil
 	})
-	step("presigned", func() (interface{}, error) {
+	step("presigned", func() (any, error) {
 		link, err := client.PresignedGetObject(ctx, bucket, "dir/1", time.Minute, nil)
 		if err != nil {
 			return nil, err
@@ -116,7 +116,7 @@ func main() {
 		defer answer.Body.Close()
 		return digest(answer.Body)
 	})
-	step("remove", func() (interface{}, error) {
+	step("remove", func() (any, error) {
 		objects := make(chan minio.ObjectInfo)
 		go func() {
 			defer close(objects)
@@ -130,5 +130,5 @@ func main() {
 		}
 		return failed, nil
 	})
-	step("remove bucket", func() (interface{}, error) { return "", client.RemoveBucket(ctx, bucket) })
+	step("remove bucket", func() (any, error) { return "", client.RemoveBucket(ctx, bucket) })
 }

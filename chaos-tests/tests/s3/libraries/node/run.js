@@ -4,6 +4,7 @@ const { Readable } = require("stream");
 const s3 = require("@aws-sdk/client-s3");
 const { Upload } = require("@aws-sdk/lib-storage");
 
+process.env.AWS_EC2_METADATA_DISABLED = "true";
 const [address, accessKeyId, secretAccessKey, Bucket] = process.argv.slice(2);
 const MIB = 1 << 20;
 

@@ -14,6 +14,7 @@ from boto3.s3.transfer import TransferConfig
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
+os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 address, access, secret, bucket = sys.argv[1:5]
 MIB = 1 << 20
 # Of an answer what does not differ from run to run.
