@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the pinned test runner and linters and links them into ~/.cache/quorate-tools/bin.
-# Called by `scripts/setup.sh --dev`, which provides cargo, Python and npm.
+# Called by `scripts/setup.sh --dev`, which checks for cargo, Python and npm.
 # With --audit, for `make audit`, it installs only cargo-deny.
 #
 # Each version has its own directory, and its link is created last, so an interrupted
@@ -10,11 +10,11 @@ set -euo pipefail
 readonly NEXTEST=0.9.132
 readonly DENY=0.19.0
 readonly SHELLCHECK=0.11.0
-readonly RUFF=0.17.5
-readonly MYPY=2.4.1
-# ESLint 10 does not run on Debian 12's Node.js 18.
-readonly ESLINT=9.39.4
-readonly ESLINT_GLOBALS=16.5.0
+readonly RUFF=0.17.8
+readonly MYPY=2.5.0
+readonly ESLINT=10.17.0
+readonly ESLINT_JS=10.0.1
+readonly ESLINT_GLOBALS=17.16.0
 
 readonly TOOLS="$HOME/.cache/quorate-tools"
 PATH="$TOOLS/bin:$PATH"
@@ -56,7 +56,7 @@ install_from() { # SOURCE NAME VERSION DIRECTORY
   npm)
     say "installing $2 $3 from npm"
     timeout --foreground 10m npm install --global --prefix "$4" --ignore-scripts --no-audit --no-fund \
-      --loglevel=error "$2@$3" "globals@$ESLINT_GLOBALS" >/dev/null
+      --loglevel=error "$2@$3" "@eslint/js@$ESLINT_JS" "globals@$ESLINT_GLOBALS" >/dev/null
     ;;
   esac
 }
