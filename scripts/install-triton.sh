@@ -10,7 +10,7 @@ set -euo pipefail
 # The backend was built for NumPy 1, which has no wheels for Python 3.13.
 SERVER=(nvidia-pytriton==0.7.0 numpy==1.26.4)
 readonly CLIENT=(numpy==1.26.4 'tritonclient[http,grpc]==2.76.0')
-readonly ONNX=(numpy==1.26.4 onnxruntime==1.32.0 tokenizers==1.0.1 huggingface_hub==2.8.0)
+readonly ONNX=(numpy==1.26.4 onnxruntime==1.32.0 tokenizers==1.0.1 huggingface_hub==2.9.0)
 PREFIX="$HOME/.cache/quorate-triton"
 PYTHONS='(3, 11), (3, 12)'
 if [ "${1:-}" = --old ]; then
