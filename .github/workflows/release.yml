@@ -5,6 +5,8 @@ on:
     tags: ["v*"]
 permissions:
   contents: write
+env:
+  RUSTUP_TOOLCHAIN: "1.100"
 jobs:
   bundle:
     runs-on: ubuntu-24.04
@@ -13,7 +15,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: rustup update stable
+      - run: rustup toolchain install 1.100 --profile minimal
       - run: make bundle CARGO_TARGET_DIR="$RUNNER_TEMP/target"
       - name: Attach the bundle and its checksum
         working-directory: ${{ runner.temp }}/target
