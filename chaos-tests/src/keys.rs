@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, Opts};
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use reqwest::{Method, StatusCode};
 use rusty_s3::Credentials;
 use tokio::runtime::{Builder, Runtime};

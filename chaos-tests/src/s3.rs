@@ -86,11 +86,7 @@ impl Client {
     /// # Errors
     /// No answer, or not the right one.
     pub async fn delete_version(&self, key: &str, id: &str) -> Result<()> {
-        let url = self.signed(
-            rusty_s3::Method::Delete,
-            self.bucket.object_url(key)?,
-            ("versionId", id),
-        )?;
+        let url = self.signed(rusty_s3::Method::Delete, self.bucket.object_url(key), ("versionId", id))?;
         self.http.delete(url).send().await?.error_for_status()?;
         Ok(())
     }
@@ -131,7 +127,7 @@ impl Client {
     /// # Errors
     /// If the response is missing or unexpected.
     pub async fn begin_parts(&self, key: &str) -> Result<String> {
-        let url = self.signed(rusty_s3::Method::Post, self.bucket.object_url(key)?, ("uploads", ""))?;
+        let url = self.signed(rusty_s3::Method::Post, self.bucket.object_url(key), ("uploads", ""))?;
         let xml = self.http.post(url).send().await?.error_for_status()?.text().await?;
         let id = xml.split("<UploadId>").nth(1).and_then(|rest| rest.split('<').next());
         Ok(id.context("no id of the upload")?.to_owned())
@@ -159,7 +155,7 @@ impl Client {
             "<CompleteMultipartUpload>{}</CompleteMultipartUpload>",
             parts.collect::<String>()
         );
-        let url = self.signed(rusty_s3::Method::Post, self.bucket.object_url(key)?, ("uploadId", id))?;
+        let url = self.signed(rusty_s3::Method::Post, self.bucket.object_url(key), ("uploadId", id))?;
         self.http.post(url).body(body).send().await?.error_for_status()?;
         Ok(())
     }
@@ -169,7 +165,7 @@ impl Client {
     /// # Errors
     /// If the response is missing or unexpected.
     pub async fn abort_parts(&self, key: &str, id: &str) -> Result<()> {
-        let url = self.signed(rusty_s3::Method::Delete, self.bucket.object_url(key)?, ("uploadId", id))?;
+        let url = self.signed(rusty_s3::Method::Delete, self.bucket.object_url(key), ("uploadId", id))?;
         self.http.delete(url).send().await?.error_for_status()?;
         Ok(())
     }
@@ -194,7 +190,7 @@ impl Client {
     /// # Errors
     /// No answer.
     pub async fn query(&self, key: &str, query: (&str, &str)) -> Result<(StatusCode, String)> {
-        let url = self.signed(rusty_s3::Method::Get, self.bucket.object_url(key)?, query)?;
+        let url = self.signed(rusty_s3::Method::Get, self.bucket.object_url(key), query)?;
         let answer = self.http.get(url).send().await?;
         Ok((answer.status(), answer.text().await?))
     }
@@ -218,7 +214,7 @@ impl Client {
             Method::DELETE => rusty_s3::Method::Delete,
             _ => bail!("cannot sign {method}"),
         };
-        let url = self.signed_with(signed, self.bucket.object_url(key)?, query, headers)?;
+        let url = self.signed_with(signed, self.bucket.object_url(key), query, headers)?;
         let request = self.http.request(method, url);
         Ok(headers
             .iter()

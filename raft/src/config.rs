@@ -183,7 +183,7 @@ impl Config {
         for (id, peer) in self.initial_voters() {
             hash.update(format!("{id}\n{}\n{}\n", peer.name, peer.raft_addr));
         }
-        hex(&hash.finalize())
+        hex::encode(hash.finalize())
     }
 
     pub(crate) fn raft(&self) -> Result<openraft::Config, ConfigError> {
@@ -233,15 +233,6 @@ pub(crate) fn split_addr(addr: &str) -> Result<(&str, u16), ConfigError> {
         return Err(wrong());
     }
     Ok((host, port))
-}
-
-/// Lower-case hexadecimal.
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }
 
 #[cfg(test)]

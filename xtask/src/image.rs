@@ -92,7 +92,7 @@ fn tar(files: &[(&str, &[u8], u32)]) -> anyhow::Result<Vec<u8>> {
 
 /// SHA-256 in hexadecimal digits.
 fn hex(bytes: &[u8]) -> String {
-    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Sha256::digest(bytes))
 }
 
 #[cfg(test)]

@@ -64,7 +64,7 @@ fn digest(root: &Path) -> anyhow::Result<String> {
         tree.update(Sha256::digest(name));
         tree.update(Sha256::digest(content));
     }
-    Ok(format!("{:x}", tree.finalize()))
+    Ok(hex::encode(tree.finalize()))
 }
 
 #[cfg(test)]

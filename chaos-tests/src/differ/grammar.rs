@@ -7,7 +7,7 @@
 //! tables, and reads all tables. Intended conflicts use a separate table, whose rows are never deleted and are locked
 //! individually by key.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 

@@ -1,7 +1,7 @@
 //! Volumes of the bucket `b` and their objects, over HTTP.
 
 use anyhow::{Context as _, Result, ensure};
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use reqwest::{Method, StatusCode};
 use serde_json::Value;
 

@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use quorate_chaos::lab::binary;
 use quorate_chaos::standalone::{Connection, Masters, Router, until};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::buffers::{check_memory, peak_mib};
 use crate::cases;

@@ -10,7 +10,7 @@ use quorate_chaos::wire::caps;
 use quorate_testkit::{Mariadb, free_address, scratch};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::Case;
 use crate::sidecar::Sidecar;

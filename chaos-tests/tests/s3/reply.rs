@@ -4,7 +4,7 @@ use std::hash::{DefaultHasher, Hasher as _};
 
 use anyhow::Result;
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use reqwest::{RequestBuilder, StatusCode};
 
 const HEADERS: [&str; 6] = [

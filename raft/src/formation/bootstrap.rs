@@ -10,14 +10,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use rand::TryRngCore;
-use rand::rngs::OsRng;
+use rand::TryRng;
+use rand::rngs::SysRng;
 
 use super::joining;
 use super::probe::{self, PeerStatuses};
 use super::status::Formation;
 use crate::causes::chain;
-use crate::config::hex;
 use crate::identity::Identity;
 use crate::net::{CallError, ErrorCode, FormRequest, Phase, WireError, path};
 use crate::node::Inner;
@@ -35,11 +34,11 @@ pub(super) async fn form_or_join(inner: &Arc<Inner>) -> Formation {
         return joining::request_id(inner, &statuses).await;
     }
     let mut cluster = [0_u8; 16];
-    if let Err(error) = OsRng.try_fill_bytes(&mut cluster) {
+    if let Err(error) = SysRng.try_fill_bytes(&mut cluster) {
         let why = format!("the system gives no random bytes: {error}");
         return Formation::Refused { why };
     }
-    form(inner, &statuses, hex(&cluster)).await
+    form(inner, &statuses, hex::encode(cluster)).await
 }
 
 /// One attempt by a node that has an identity but whose log was never initialised. Returns its progress.

@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::compatibility;
-use crate::config::hex;
 use crate::fsio;
 use crate::types::{SnapshotMeta, Vote};
 
@@ -94,7 +93,7 @@ impl SnapshotHeader {
             format: FORMAT,
             meta,
             length: body.0.len() as u64,
-            sha256: hex(&Sha256::digest(&body.0)),
+            sha256: hex::encode(Sha256::digest(&body.0)),
             vote,
         }
     }
@@ -126,7 +125,7 @@ impl SnapshotHeader {
                 self.length
             ));
         }
-        let found = hex(&Sha256::digest(body));
+        let found = hex::encode(Sha256::digest(body));
         if found == self.sha256 {
             Ok(())
         } else {

@@ -1,7 +1,5 @@
 //! Snapshots on the wire: the same bytes as in the file, streamed, with length and hash in the first line.
 
-use std::convert::Infallible;
-
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt, stream};
@@ -22,7 +20,7 @@ pub(super) fn stream_out(header: &SnapshotHeader, body: &SnapshotBody) -> serde_
     while !rest.is_empty() {
         chunks.push(rest.split_to(rest.len().min(CHUNK_BYTES)));
     }
-    let chunks = chunks.into_iter().map(Ok::<_, Infallible>);
+    let chunks = chunks.into_iter().map(Ok::<_, !>);
     Ok(reqwest::Body::wrap_stream(stream::iter(chunks)))
 }
 

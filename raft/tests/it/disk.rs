@@ -4,8 +4,8 @@ use std::io;
 use std::sync::{Arc, Mutex};
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
-use redb::StorageBackend;
+use rand::{RngExt, SeedableRng};
+use redb::{BackendError, StorageBackend};
 
 /// A disk whose content outlives the database over it.
 #[derive(Debug, Clone, Default)]
@@ -92,11 +92,11 @@ impl Inner {
 }
 
 impl StorageBackend for Disk {
-    fn len(&self) -> Result<u64, io::Error> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.0.lock().unwrap().current.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), io::Error> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let inner = self.0.lock().unwrap();
         let start = usize::try_from(offset).unwrap();
         match inner.current.get(start..start + out.len()) {
@@ -104,11 +104,11 @@ impl StorageBackend for Disk {
                 out.copy_from_slice(found);
                 Ok(())
             }
-            None => Err(io::Error::from(io::ErrorKind::UnexpectedEof)),
+            None => Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
         }
     }
 
-    fn set_len(&self, len: u64) -> Result<(), io::Error> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut inner = self.0.lock().unwrap();
         inner.count_call()?;
         // A file system journals its sizes: a new length survives on its own, its new bytes are zero.
@@ -118,7 +118,7 @@ impl StorageBackend for Disk {
         Ok(())
     }
 
-    fn sync_data(&self) -> Result<(), io::Error> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let mut inner = self.0.lock().unwrap();
         inner.count_call()?;
         if inner.lies {
@@ -131,7 +131,7 @@ impl StorageBackend for Disk {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> Result<(), io::Error> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut inner = self.0.lock().unwrap();
         inner.count_call()?;
         put(&mut inner.current, offset, data);

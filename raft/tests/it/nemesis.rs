@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_raft::{Formation, Node, Profile, Role};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::lab::{Lab, note, reserve};
 use crate::pki::SUPERVISOR;

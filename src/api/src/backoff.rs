@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rand::Rng as _;
+use rand::RngExt as _;
 
 /// First pause.
 const FIRST: Duration = Duration::from_millis(50);

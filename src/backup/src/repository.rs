@@ -22,7 +22,7 @@ mod store;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub(crate) use codec::{hex, sha256};
+pub(crate) use codec::sha256;
 pub use config::RepositoryConfig;
 pub(crate) use entry::Entry;
 pub use file::StoredFile;

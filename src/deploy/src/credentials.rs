@@ -9,7 +9,7 @@ use quorate_api::clock::Clock;
 use quorate_api::pki::{Authority, is_outdated};
 use quorate_api::tls::{Certificate, Role};
 use quorate_output::Problem;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::distr::Alphanumeric;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
@@ -86,7 +86,7 @@ pub(crate) fn issue(pki: &Path, subject: &CertificateSubject) -> anyhow::Result<
 
 /// The SHA-256 digest, as 64 hexadecimal digits.
 pub(crate) fn sha256_hex(text: &str) -> String {
-    format!("{:x}", Sha256::digest(text))
+    hex::encode(Sha256::digest(text))
 }
 
 /// Generates a random alphanumeric secret.

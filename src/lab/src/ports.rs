@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, TcpListener};
 
 use quorate_output::Problem;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 /// Free blocks are searched here: below Linux's range for outgoing connections, which would race with them.
 const SEARCH: std::ops::Range<u16> = 10_000..32_000;

@@ -12,7 +12,7 @@ pub fn moment(unix_ms: u64) -> String {
         .map_or_else(
             || "?".to_owned(),
             |at| {
-                at.to_zoned(TimeZone::system())
+                at.to_zoned_datetime(TimeZone::system())
                     .strftime("%Y-%m-%d %H:%M:%S%.3f")
                     .to_string()
             },

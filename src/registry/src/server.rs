@@ -9,7 +9,6 @@ mod status;
 mod telemetry;
 mod tokens;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -83,7 +82,7 @@ pub fn run(config: Config, shutdown: CancellationToken) -> LocalBoxFuture<'stati
         tokio::select! {
             () = listener::serve(socket, tls, routes::router(&registry), shutdown) => Ok(()),
             Err(error) = migrate(&registry) => Err(error),
-            never = reload_tokens(&registry, &config) => match never {},
+            never = reload_tokens(&registry, &config) => never,
         }
     })
 }
@@ -103,7 +102,7 @@ async fn migrate(registry: &Registry) -> Result<()> {
     Ok(())
 }
 
-async fn reload_tokens(registry: &Registry, config: &Config) -> Infallible {
+async fn reload_tokens(registry: &Registry, config: &Config) -> ! {
     loop {
         sleep(TOKEN_RELOAD).await;
         let keyring = Keyring::load(config);

@@ -1,6 +1,5 @@
 //! Reloads replaced certificate files without a restart, and exports the current certificate's expiry time.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 
@@ -13,18 +12,18 @@ use tokio_util::sync::CancellationToken;
 pub(crate) async fn reload_certificates(tls: Arc<Tls>, metrics: Arc<Metrics>, stop: CancellationToken) {
     tokio::select! {
         () = tls::reload_periodically(tls.clone(), stop) => {}
-        never = export_expiry(&tls, &metrics) => match never {},
+        never = export_expiry(&tls, &metrics) => never,
     }
 }
 
-async fn export_expiry(tls: &Tls, metrics: &Metrics) -> Infallible {
+async fn export_expiry(tls: &Tls, metrics: &Metrics) -> ! {
     let mut changes = tls.changes();
     loop {
         if let Ok(own) = tls.own() {
             metrics.certificate_expiry.set(gauge_value(own.validity.not_after));
         }
         if changes.changed().await.is_err() {
-            return pending().await;
+            pending::<!>().await;
         }
     }
 }

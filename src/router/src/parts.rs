@@ -40,7 +40,7 @@ use quorate_router_mysql::split::ReadWriteListener;
 use quorate_router_mysql::split::start::{ClientFiles, Dependencies, start};
 use quorate_router_mysql::stranded::watch_proxies;
 use quorate_router_mysql::tunnel::{Tunnel, dials};
-use rand::Rng as _;
+use rand::RngExt as _;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;

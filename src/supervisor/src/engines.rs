@@ -65,7 +65,7 @@ impl Engines {
         }
         for (name, cluster) in &config.seaweedfs {
             let (spec, controller, driver) = seaweedfs::build(name, cluster, config);
-            engines.declarations.seaweedfs.insert(name.clone(), Clone::clone(&spec));
+            engines.declarations.seaweedfs.insert(name.clone(), spec);
             let runner = Runner::new(settings.clone(), name, spec, controller, Clock.now());
             let handle = spawn(runner, driver, engines.seaweedfs_votes.clone(), environment.clone())?;
             engines.seaweedfs.insert(name.clone(), handle);

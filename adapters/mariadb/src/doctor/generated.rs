@@ -109,12 +109,14 @@ fn sections(frm: &[u8]) -> Option<(Vec<Column>, &[u8])> {
         .get(labels? + comments?..)?
         .get(EXPRESSIONS_HEADER_BYTES..expressions?)?;
     let names = names.split(|byte| *byte == NAME_SEPARATOR).skip(1);
-    let columns = names.zip(fields.chunks_exact(FIELD_BYTES)).map(|(name, field)| Column {
-        quoted: format!("`{}`", String::from_utf8_lossy(name).replace('`', "``")).into_bytes(),
-        is_timestamp: field
-            .get(FIELD_TYPE_OFFSET)
-            .is_some_and(|it| TIMESTAMP_TYPES.contains(it)),
-    });
+    let columns = names
+        .zip(fields.as_chunks::<FIELD_BYTES>().0)
+        .map(|(name, field)| Column {
+            quoted: format!("`{}`", String::from_utf8_lossy(name).replace('`', "``")).into_bytes(),
+            is_timestamp: field
+                .get(FIELD_TYPE_OFFSET)
+                .is_some_and(|it| TIMESTAMP_TYPES.contains(it)),
+        });
     Some((columns.collect(), expressions))
 }
 

@@ -45,7 +45,7 @@ impl DataDir {
         let text = manifest.and_then(|it| fs::read_to_string(it).ok()).unwrap_or_default();
         let file = |line: &str| {
             let words: Vec<&str> = line.split_ascii_whitespace().collect();
-            let value = |key: &str| Some(words.chunks_exact(2).find(|pair| pair[0] == key)?[1]);
+            let value = |key: &str| Some(words.as_chunks::<2>().0.iter().find(|pair| pair[0] == key)?[1]);
             let is_increment = value("type")? == "i";
             Some(AofFile {
                 path: aof_dir.join(value("file")?),

@@ -127,7 +127,7 @@ fn words(value: &Value) -> Vec<String> {
 
 /// Reads an array of alternating names and values.
 fn fields(value: &Value) -> BTreeMap<String, &Value> {
-    let pairs = items(value).unwrap_or_default().chunks_exact(2);
-    let pairs = pairs.filter_map(|pair| Some((text(pair.first()?)?, pair.get(1)?)));
+    let (pairs, _) = items(value).unwrap_or_default().as_chunks();
+    let pairs = pairs.iter().filter_map(|[name, value]| Some((text(name)?, value)));
     pairs.collect()
 }

@@ -2,7 +2,7 @@
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 const TEXTS: &str = r"'a' | '' | '?' | 'é ' | '😀' | '한글' | '表' | 'it''s' | 'a\\b' | 'x,y)' | '\0\n'";
 const BYTES: &str = "X'' | X'00' | X'FF275C' | X'E25C27' | X'F09F9880' | X'20'";

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use quorate_chaos::wait::until;
 use quorate_chaos::wire::{Arg, Login, Session, command};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::sizes::{BOUNDARIES, large_reply, large_request, letters, near_boundary, packet, statement};
 

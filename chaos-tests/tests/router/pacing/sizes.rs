@@ -1,7 +1,7 @@
 //! Values and statements whose sizes lie around buffer boundaries.
 
 use quorate_chaos::wire::{PART_MAX, command};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 /// The first two-byte length of the protocol, then the buffer sizes of the agent, the router and TLS.

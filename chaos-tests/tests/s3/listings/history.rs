@@ -8,7 +8,7 @@ use quorate_api::clock::Clock;
 use quorate_chaos::s3::Client;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use tokio::time::sleep;
 
@@ -78,7 +78,7 @@ pub(super) struct History<'a> {
 impl<'a> History<'a> {
     pub(super) async fn run(client: &'a Client, seed: u64) -> Result<Counts> {
         let mut rng = StdRng::seed_from_u64(seed);
-        let mut names = Vec::from_iter(NAMES.choose_multiple(&mut rng, 5).copied());
+        let mut names = Vec::from_iter(NAMES.sample(&mut rng, 5).copied());
         names.push("net");
         let mut history = Self {
             client,

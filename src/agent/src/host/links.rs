@@ -6,7 +6,6 @@
 mod attempts;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
@@ -64,7 +63,7 @@ impl LinkProber {
         self.results.borrow().clone()
     }
 
-    pub(crate) async fn run(&self) -> Infallible {
+    pub(crate) async fn run(&self) -> ! {
         let resolved = watch::Sender::default();
         tokio::select! {
             never = self.resolve(&resolved) => never,
@@ -73,7 +72,7 @@ impl LinkProber {
     }
 
     /// Runs beside the probes, so that a slow lookup neither delays them nor counts as a loss.
-    async fn resolve(&self, resolved: &watch::Sender<Resolved>) -> Infallible {
+    async fn resolve(&self, resolved: &watch::Sender<Resolved>) -> ! {
         loop {
             let targets = self.targets.borrow().clone();
             let found = join_all(targets.iter().map(|it| lookup(it))).await;
@@ -86,7 +85,7 @@ impl LinkProber {
         }
     }
 
-    async fn probe(&self, mut resolved: watch::Receiver<Resolved>) -> Infallible {
+    async fn probe(&self, mut resolved: watch::Receiver<Resolved>) -> ! {
         let mut peers = BTreeMap::new();
         loop {
             tick(&mut peers, &resolved.borrow_and_update());
@@ -253,7 +252,7 @@ mod tests {
         let answered =
             results.wait_for(|it| matches!(&it[..], [link] if link.peer == "127.0.0.1" && link.sent > link.lost));
         tokio::select! {
-            never = prober.run() => match never {},
+            never = prober.run() => never,
             answered = timeout(Duration::from_secs(60), answered) => assert!(answered.is_ok()),
         }
     }

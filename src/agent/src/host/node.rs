@@ -4,7 +4,6 @@
 //! The agent stores the latest order on disk, and ranks orders by their Raft log index. Supervisors also send renewed
 //! certificates over the link.
 
-use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -232,10 +231,10 @@ impl<R: Report> Node<R> {
         };
         tokio::select! {
             outcome = work => outcome,
-            never = self.report(supervision, &frames) => match never {},
-            never = Box::pin(supervision.link_prober.run()) => match never {},
-            never = supervision.receive(inbox) => match never {},
-            never = supervision.orders.file.keep_saved() => match never {},
+            never = self.report(supervision, &frames) => never,
+            never = Box::pin(supervision.link_prober.run()) => never,
+            never = supervision.receive(inbox) => never,
+            never = supervision.orders.file.keep_saved() => never,
         }
     }
 
@@ -244,7 +243,7 @@ impl<R: Report> Node<R> {
         link.process.hello(ClusterId::new(link.tier.as_str()), peer)
     }
 
-    async fn report(&self, supervision: &Supervision<R::Order>, frames: &watch::Sender<Option<Frame>>) -> Infallible {
+    async fn report(&self, supervision: &Supervision<R::Order>, frames: &watch::Sender<Option<Frame>>) -> ! {
         let mut status = self.status.subscribe();
         loop {
             let (state, report) = status.borrow_and_update().clone();
@@ -306,7 +305,7 @@ impl<O: Order> Supervision<O> {
         probe
     }
 
-    async fn receive(&self, mut inbox: mpsc::Receiver<O>) -> Infallible {
+    async fn receive(&self, mut inbox: mpsc::Receiver<O>) -> ! {
         let log = LogLimit::new(LOG_STALE_EVERY);
         while let Some(order) = inbox.recv().await {
             let index = order.index();

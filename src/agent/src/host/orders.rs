@@ -110,7 +110,7 @@ mod tests {
         first.accept(order(7, true)).unwrap();
         let mut saved = first.file.saved();
         tokio::select! {
-            never = first.file.keep_saved() => match never {},
+            never = first.file.keep_saved() => never,
             changed = saved.changed() => changed.unwrap(),
         }
         let second = load("cache");

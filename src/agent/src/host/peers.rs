@@ -37,7 +37,7 @@ impl Peers {
         let rounds = async { while stop.run_until_cancelled(self.round()).await.is_some() {} };
         tokio::select! {
             () = rounds => {}
-            never = Box::pin(self.link_prober.run()) => match never {},
+            never = Box::pin(self.link_prober.run()) => never,
         }
     }
 

@@ -1,6 +1,5 @@
 //! A value that takes effect in memory at once and is saved in the background, so that a slow or full disk delays no decision.
 
-use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
@@ -61,7 +60,7 @@ impl<T: Clone + PartialEq + Serialize> StateFile<T> {
     }
 
     /// Saves each change.
-    pub(crate) async fn keep_saved(&self) -> Infallible {
+    pub(crate) async fn keep_saved(&self) -> ! {
         let (mut changes, mut is_failing) = (self.current.subscribe(), false);
         loop {
             let value = changes.borrow_and_update().clone();

@@ -17,8 +17,6 @@ use quorate_mariadb::secrets::Secrets;
 use quorate_mariadb::seed::{SourceDirectory, convert};
 use quorate_model::Epoch;
 use quorate_model::mariadb::{Gtid, GtidSet, space_for_copy};
-use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
 use serde::Serialize;
 
 use crate::error::Error;
@@ -186,7 +184,7 @@ async fn run(config: &Config, source: &Path, mode: Mode) -> Result<Adopted, Adop
         run_as: config.server.run_as.clone(),
     };
     // The range is above the server ids that rebuilt nodes choose.
-    let state: GtidSet = [Gtid::seed(StdRng::from_os_rng().random_range(1 << 31..u32::MAX))]
+    let state: GtidSet = [Gtid::seed(rand::random_range(1 << 31..u32::MAX))]
         .into_iter()
         .collect();
     let adoption = Adoption {

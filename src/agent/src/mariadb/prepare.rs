@@ -11,8 +11,6 @@ use quorate_mariadb::process::Launch;
 use quorate_mariadb::secrets::Secrets;
 use quorate_model::mariadb::ServerVersion;
 use quorate_model::{ClusterId, Incarnation, NodeId};
-use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
 
 use crate::error::Error;
 use crate::host::durable_store::DurableStore;
@@ -114,11 +112,7 @@ pub(crate) fn new_identity(config: &Config) -> Identity {
     Identity {
         cluster: ClusterId::new(config.cluster.as_str()),
         node: NodeId::new(config.node.as_str()),
-        incarnation: Incarnation::new(format!(
-            "{}-{:016x}",
-            config.node,
-            StdRng::from_os_rng().random::<u64>()
-        )),
+        incarnation: Incarnation::new(format!("{}-{:016x}", config.node, rand::random::<u64>())),
         server_id: config.server.server_id,
     }
 }

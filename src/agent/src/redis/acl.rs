@@ -6,7 +6,6 @@
 //! The changes of a server outside any cluster do not override the users of a cluster that it joins (`keep_local`).
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::fs;
 use std::future::pending;
 use std::io;
@@ -66,8 +65,8 @@ pub(super) struct UserSync<'a> {
 }
 
 /// Keeps the server's ACL users in sync for as long as it runs.
-pub(super) async fn run(users: Option<&mut UserSync<'_>>) -> Infallible {
-    let Some(users) = users else { return pending().await };
+pub(super) async fn run(users: Option<&mut UserSync<'_>>) -> ! {
+    let Some(users) = users else { pending().await };
     loop {
         sleep(CONNECT_EVERY).await;
         let Ok(mut server) = users.client.peer(&users.data_dir.address).await else {
@@ -88,7 +87,7 @@ impl<'a> UserSync<'a> {
     pub(super) fn load(client: &'a Client, data_dir: &'a DataDir) -> Result<Self, ServeError> {
         let path = data_dir.dir().join(FILE);
         let stored = read(&path).map_err(|source| ServeError::AclFile { path, source })?;
-        let digest = |(name, line): (String, String)| (name, format!("{:x}", Sha256::digest(line)));
+        let digest = |(name, line): (String, String)| (name, hex::encode(Sha256::digest(line)));
         let configured: BTreeMap<String, String> = data_dir.configured_users().into_iter().map(digest).collect();
         let modified = data_dir.configured_at().map(|at| at.min(Clock.unix()));
         let edited_at = |name: &str| modified.filter(|_| configured.get(name) != stored.configured.get(name));
@@ -113,7 +112,7 @@ impl<'a> UserSync<'a> {
         }
     }
 
-    async fn sync_loop(&mut self, server: &mut Peer) -> Result<Infallible, NodeQueryError> {
+    async fn sync_loop(&mut self, server: &mut Peer) -> Result<!, NodeQueryError> {
         let (mut round, mut polls) = (0_usize, 0_u64);
         let mut fetched = Vec::new();
         loop {

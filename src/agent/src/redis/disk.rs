@@ -1,7 +1,6 @@
 //! Monitors the server's disk and reports to the supervisors when it is filling. Before it is full, a master hands over
 //! to a replica.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
@@ -29,7 +28,7 @@ const REWRITE_EVERY: Duration = Duration::from_secs(60);
 const ABANDONED_AFTER: Duration = Duration::from_mins(10);
 
 /// Monitors the disk for as long as the server runs.
-pub(super) async fn monitor(agent: &Agent) -> Infallible {
+pub(super) async fn monitor(agent: &Agent) -> ! {
     let Agent { client, data_dir, .. } = agent;
     let (mut announcement, mut full_measurements) = (None, 0_u64);
     loop {
@@ -51,7 +50,7 @@ pub(super) async fn monitor(agent: &Agent) -> Infallible {
 }
 
 /// Deletes the temporary files that killed servers have left behind.
-pub(super) async fn remove_temporary_files(data_dir: &DataDir) -> Infallible {
+pub(super) async fn remove_temporary_files(data_dir: &DataDir) -> ! {
     loop {
         let before = UnixMillis(Clock.unix().0.saturating_sub(ABANDONED_AFTER.as_secs() * 1000));
         blocking_io(data_dir, move |data_dir| data_dir.remove_temporary_files(before)).await;
@@ -102,7 +101,7 @@ async fn hand_over(agent: &Agent, percent: u64) {
 
 /// Rewrites the AOF once it is writable again after a failure. Valkey 9.1 can leave a partial command in it, and then
 /// cannot load it.
-pub(super) async fn rewrite_failed_aof(client: &Client, data_dir: &DataDir) -> Infallible {
+pub(super) async fn rewrite_failed_aof(client: &Client, data_dir: &DataDir) -> ! {
     let mut has_failed = false;
     loop {
         sleep(AOF_STATUS_EVERY).await;

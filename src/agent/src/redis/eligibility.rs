@@ -1,7 +1,6 @@
 //! Bars the agent's own replica from Redis's elections while the order excludes it, because it is in maintenance mode
 //! or may lack acknowledged writes. A restart clears that setting on the server, and the supervisors may be down.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -17,7 +16,7 @@ use super::decision::{DeadLink, ElectionBar};
 const POLL_EVERY: Duration = Duration::from_millis(200);
 
 /// Runs for as long as the server does.
-pub(super) async fn enforce(agent: &Agent) -> Infallible {
+pub(super) async fn enforce(agent: &Agent) -> ! {
     let Agent { client, data_dir, .. } = agent;
     let (mut bar, mut master, mut is_failing) = (ElectionBar::default(), None, false);
     let (client, mut dead_link) = (client.polling(), DeadLink::default());

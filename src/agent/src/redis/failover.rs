@@ -3,7 +3,6 @@
 //! A master that exits and is not replaced is marked, in a file, as ahead of its replicas until it runs again. If it
 //! fails to restart from its AOF, the agent falls back to promoting the replica that was eligible at the crash.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use quorate_model::redis::{Observation, Observations, TakeoverCause};
@@ -20,7 +19,7 @@ use crate::host::process::FreezeDetector;
 const SAMPLE_EVERY: Duration = Duration::from_secs(1);
 
 /// Samples the server's offset, so that a replica that has fallen behind is not promoted.
-pub(super) async fn track_offset(agent: &Agent) -> Infallible {
+pub(super) async fn track_offset(agent: &Agent) -> ! {
     let mut has_answered = false;
     loop {
         sleep(if has_answered { SAMPLE_EVERY } else { POLL_EVERY }).await;

@@ -4,7 +4,6 @@
 //! were set permanently, it would also refuse them whenever the replica dies. The agent therefore sets it while there
 //! is a replica, and lifts it once the other nodes confirm that none has taken over.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use quorate_api::chain;
@@ -28,7 +27,7 @@ pub(super) fn arguments() -> [String; 4] {
 
 /// Keeps open the named connection that shows supervisors that the server has an agent. With `fence_writes`, also
 /// maintains the write fence.
-pub(super) async fn maintain(client: &Client, data_dir: &DataDir, fence_writes: bool) -> Infallible {
+pub(super) async fn maintain(client: &Client, data_dir: &DataDir, fence_writes: bool) -> ! {
     let mut has_warned = false;
     loop {
         sleep(POLL_EVERY).await;
@@ -55,7 +54,7 @@ async fn watch(
     data_dir: &DataDir,
     server: &mut Peer,
     fence_writes: bool,
-) -> Result<Infallible, NodeQueryError> {
+) -> Result<!, NodeQueryError> {
     server.announce_agent().await?;
     let mut polling: Option<Client> = None;
     loop {

@@ -1,6 +1,5 @@
 //! Detects, repairs and quarantines files with which the server cannot or should not start.
 
-use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -76,7 +75,7 @@ pub(super) async fn quarantine_unique_data(
 }
 
 /// Keeps the backup of `nodes.conf` current while the server runs.
-pub(super) async fn back_up_nodes_conf(data_dir: &DataDir) -> Infallible {
+pub(super) async fn back_up_nodes_conf(data_dir: &DataDir) -> ! {
     let mut worked = true;
     loop {
         sleep(BACK_UP_EVERY).await;
@@ -90,7 +89,7 @@ pub(super) async fn back_up_nodes_conf(data_dir: &DataDir) -> Infallible {
 
 /// Records the AOF's end while the server runs, so that the next start can detect an AOF that is truncated or has
 /// missed writes.
-pub(super) async fn record_aof_end(client: &Client, data_dir: &DataDir) -> Infallible {
+pub(super) async fn record_aof_end(client: &Client, data_dir: &DataDir) -> ! {
     let (mut recorded, mut previous_end) = (None, None);
     loop {
         sleep(RECORD_AOF_END_EVERY).await;

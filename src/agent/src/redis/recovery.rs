@@ -8,7 +8,6 @@
 //! *Unobserved* writes are those beyond the last offset that the agent read from the server.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -58,7 +57,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// Keeps the checkpoint current while the server is a master.
-    pub(super) async fn record(self) -> Infallible {
+    pub(super) async fn record(self) -> ! {
         let (mut checkpoints, mut saved) = (Checkpoints::default(), None);
         loop {
             sleep(POLL_EVERY).await;

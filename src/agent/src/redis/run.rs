@@ -4,7 +4,6 @@
 //! an excluded replica from elections, and `bootstrap` keeps a new, empty server from wiping replicas.
 
 use std::cell::{Cell, RefCell};
-use std::convert::Infallible;
 use std::future::pending;
 use std::process::ExitStatus;
 use std::time::Duration;
@@ -60,7 +59,7 @@ pub fn serve(
         let work = Box::pin(agent.takeovers.save_during(Box::pin(supervise(&agent, signals))));
         tokio::select! {
             outcome = agent.node.serve(work) => outcome,
-            never = status::measure(&agent) => match never {},
+            never = status::measure(&agent) => never,
         }
     })
 }
@@ -126,7 +125,7 @@ async fn run_process(agent: &Agent, is_restart: bool, signals: &mut StopSignals)
         } else {
             startup::clear_failure_flags(client, data_dir).await;
         }
-        pending::<Infallible>().await
+        pending::<!>().await;
     };
     // The other tasks go on during this wait.
     let stopping = async {
@@ -138,19 +137,19 @@ async fn run_process(agent: &Agent, is_restart: bool, signals: &mut StopSignals)
     tokio::select! {
         status = server.wait() => return status,
         () = stopping => {}
-        never = joining => match never {},
-        never = reload_certificate(client, data_dir, certificate) => match never {},
-        never = integrity::back_up_nodes_conf(data_dir) => match never {},
-        never = integrity::record_aof_end(client, data_dir) => match never {},
-        never = fence::maintain(client, data_dir, options.fence_writes) => match never {},
-        never = disk::monitor(agent) => match never {},
-        never = disk::remove_temporary_files(data_dir) => match never {},
-        never = disk::rewrite_failed_aof(client, data_dir) => match never {},
-        never = failover::track_offset(agent) => match never {},
-        never = recovery.record() => match never {},
-        never = acl::run(users.as_mut()) => match never {},
-        never = eligibility::enforce(agent) => match never {},
-        never = status::probe(agent, pid) => match never {},
+        never = joining => never,
+        never = reload_certificate(client, data_dir, certificate) => never,
+        never = integrity::back_up_nodes_conf(data_dir) => never,
+        never = integrity::record_aof_end(client, data_dir) => never,
+        never = fence::maintain(client, data_dir, options.fence_writes) => never,
+        never = disk::monitor(agent) => never,
+        never = disk::remove_temporary_files(data_dir) => never,
+        never = disk::rewrite_failed_aof(client, data_dir) => never,
+        never = failover::track_offset(agent) => never,
+        never = recovery.record() => never,
+        never = acl::run(users.as_mut()) => never,
+        never = eligibility::enforce(agent) => never,
+        never = status::probe(agent, pid) => never,
         () = recovery.deadline(is_restart, pid) => return server.kill().await,
         () = failover::until_frozen_and_replaced(agent, pid) => return server.kill().await,
     }
@@ -159,8 +158,8 @@ async fn run_process(agent: &Agent, is_restart: bool, signals: &mut StopSignals)
     }
     tokio::select! {
         status = shutdown::stop(agent, &mut server) => status,
-        never = failover::track_offset(agent) => match never {},
-        never = recovery.record() => match never {},
+        never = failover::track_offset(agent) => never,
+        never = recovery.record() => never,
     }
 }
 
@@ -176,7 +175,7 @@ fn command_line(options: &Options, is_new: bool) -> Vec<String> {
 }
 
 /// Redis reads its certificate only at startup, and its peers refuse an expired one.
-async fn reload_certificate(client: &Client, data_dir: &DataDir, mut loaded: Option<Vec<u8>>) -> Infallible {
+async fn reload_certificate(client: &Client, data_dir: &DataDir, mut loaded: Option<Vec<u8>>) -> ! {
     loop {
         sleep(CERTIFICATE_EVERY).await;
         let changed = integrity::blocking_io(data_dir, DataDir::certificate)

@@ -2,7 +2,6 @@
 //!
 //! The agent polls its server's loading and replication state only if it has supervisors or a metrics listener.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -29,7 +28,7 @@ const PROBE_EVERY: Duration = Duration::from_millis(250);
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 
 /// Tracks the state of one server process.
-pub(super) async fn probe(agent: &Agent, pid: Option<u32>) -> Infallible {
+pub(super) async fn probe(agent: &Agent, pid: Option<u32>) -> ! {
     let (mut detector, mut is_loading) = (FreezeDetector::new(pid), false);
     while agent.node.is_monitored() {
         if let Ok(mut server) = agent.client.peer(&agent.data_dir.address).await {
@@ -83,7 +82,7 @@ async fn awaits_sync(agent: &Agent, status: &SyncStatus) -> bool {
 }
 
 /// Tracks the node's identity, peers and disk, also while its server does not run.
-pub(super) async fn measure(agent: &Agent) -> Infallible {
+pub(super) async fn measure(agent: &Agent) -> ! {
     while agent.node.is_monitored() {
         let (nodes, announced, disk) = blocking_io(&agent.data_dir, |data_dir| {
             let nodes = data_dir.nodes().unwrap_or_default();

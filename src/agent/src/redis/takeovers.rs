@@ -76,7 +76,7 @@ impl Takeovers {
         };
         tokio::select! {
             outcome = work => outcome,
-            never = file.keep_saved() => match never {},
+            never = file.keep_saved() => never,
         }
     }
 }

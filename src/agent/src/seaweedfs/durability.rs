@@ -1,6 +1,5 @@
 //! Prepares a volume server's directories for power cuts, and reports those in which one could lose an acknowledged upload.
 
-use std::convert::Infallible;
 use std::fs::{self, File};
 use std::future::pending;
 use std::io;
@@ -54,7 +53,7 @@ impl Durability {
     }
 
     /// Maintains all directories concurrently, so that a hung disk delays only its own.
-    pub(super) async fn run(self, node: &Node<AgentReport>) -> Infallible {
+    pub(super) async fn run(self, node: &Node<AgentReport>) -> ! {
         join_all(
             self.directories
                 .into_iter()

@@ -1,6 +1,5 @@
 //! A filer's agent deletes abandoned multipart uploads, and old days of the filer's metadata change log.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use quorate_api::chain;
@@ -19,7 +18,7 @@ const PURGE_EVERY: Duration = Duration::from_hours(24);
 const RETRY_AFTER: Duration = Duration::from_hours(1);
 
 /// Only for filers that share their store. One with a store of its own learns of all entries from the change log.
-pub(super) async fn run(client: &Client, node: &Node<AgentReport>) -> Infallible {
+pub(super) async fn run(client: &Client, node: &Node<AgentReport>) -> ! {
     loop {
         sleep(FIRST_AFTER).await;
         if node.automation_blocker().is_some() {

@@ -5,7 +5,6 @@
 //! does not.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::future::pending;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -42,9 +41,9 @@ pub(super) struct Monitor {
 impl Monitor {
     /// Maintains `listed` and this monitor's part of the blocklist. Does nothing without masters, or if the limit is
     /// zero.
-    pub(super) async fn run(self, listed: &watch::Sender<BTreeSet<Member>>, blocker: Blocker) -> Infallible {
+    pub(super) async fn run(self, listed: &watch::Sender<BTreeSet<Member>>, blocker: Blocker) -> ! {
         if self.client.masters() == 0 || self.limit.is_zero() {
-            return pending().await;
+            pending::<!>().await;
         }
         tokio::select! {
             never = self.list(listed) => never,
@@ -52,7 +51,7 @@ impl Monitor {
         }
     }
 
-    async fn list(&self, listed: &watch::Sender<BTreeSet<Member>>) -> Infallible {
+    async fn list(&self, listed: &watch::Sender<BTreeSet<Member>>) -> ! {
         let mut failures = 0_u32;
         loop {
             let members = self.client.members().await;
@@ -71,7 +70,7 @@ impl Monitor {
         }
     }
 
-    async fn probe(&self, listed: &watch::Sender<BTreeSet<Member>>, mut blocker: Blocker) -> Infallible {
+    async fn probe(&self, listed: &watch::Sender<BTreeSet<Member>>, mut blocker: Blocker) -> ! {
         let (mut detector, mut previously_hung) = (FailureDetector::default(), BTreeMap::<Member, SocketAddr>::new());
         loop {
             let (tick, targets) = (sleep(self.limit), detector.targets(&listed.borrow()));

@@ -4,7 +4,6 @@
 //! gRPC obeys `HTTPS_PROXY`, so the agent acts as the server's proxy (`CONNECT`, RFC 9110, 9.3.6) and owns its outgoing
 //! connections. It owns the incoming ones too if the server listens only on loopback, behind [`reverse_proxy`].
 
-use std::convert::Infallible;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd as _;
@@ -48,7 +47,7 @@ impl Relay {
 
     /// Proxies connections. It closes those whose peer acknowledges nothing for `peer_timeout` or is on the blocklist. `peer_timeout`
     /// also bounds connecting.
-    pub(super) async fn serve(&self, peer_timeout: Duration, blocklist: &Blocklist) -> Infallible {
+    pub(super) async fn serve(&self, peer_timeout: Duration, blocklist: &Blocklist) -> ! {
         accept(&self.0, |local| forward(local, peer_timeout, blocklist.clone())).await
     }
 }
@@ -58,11 +57,7 @@ impl Relay {
 ///
 /// # Errors
 /// The address is in use, or does not belong to this machine.
-pub(super) async fn reverse_proxy(
-    address: SocketAddr,
-    peer_timeout: Duration,
-    blocklist: &Blocklist,
-) -> io::Result<Infallible> {
+pub(super) async fn reverse_proxy(address: SocketAddr, peer_timeout: Duration, blocklist: &Blocklist) -> io::Result<!> {
     let server = (Ipv4Addr::LOCALHOST, address.port());
     // An open port signals readiness, so bind only once the server listens.
     while TcpStream::connect(server).await.is_err() {
@@ -80,11 +75,11 @@ pub(super) async fn reverse_proxy(
             .await
         }
     };
-    Ok(accept(&TcpListener::bind(address).await?, handle_connection).await)
+    accept(&TcpListener::bind(address).await?, handle_connection).await
 }
 
 /// Runs `forward` for each connection, up to a limit.
-pub(super) async fn accept<F>(listener: &TcpListener, forward: impl Fn(TcpStream) -> F) -> Infallible
+pub(super) async fn accept<F>(listener: &TcpListener, forward: impl Fn(TcpStream) -> F) -> !
 where
     F: Future<Output = io::Result<()>> + Send + 'static,
 {
@@ -191,7 +186,7 @@ mod tests {
         };
         let (_, blocklist) = watch::channel(BTreeSet::new());
         tokio::select! {
-            never = relay.serve(Duration::from_secs(60), &blocklist) => match never {},
+            never = relay.serve(Duration::from_secs(60), &blocklist) => never,
             () = requests => {}
         }
     }
@@ -210,7 +205,7 @@ mod tests {
             local.read_to_end(&mut Vec::new()).await.unwrap();
         };
         tokio::select! {
-            never = relay.serve(Duration::from_secs(60), &blocklist) => match never {},
+            never = relay.serve(Duration::from_secs(60), &blocklist) => never,
             ended = timeout(Duration::from_secs(50), requests) => ended.unwrap(),
         }
     }

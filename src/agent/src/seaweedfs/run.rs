@@ -1,7 +1,6 @@
 //! The main loop of a SeaweedFS agent: runs its monitors and proxies, and starts and restarts the server.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::future::pending;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -9,7 +8,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use futures_util::future::try_join_all;
+use futures_util::future::{OptionFuture, try_join_all};
 use quorate_model::agent::ProcessState;
 use quorate_model::seaweedfs::AgentReport;
 use quorate_seaweedfs::{Client, data_dir_from_args, directories_from_args};
@@ -122,16 +121,16 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
         .map(|address| reverse_proxy(*address, peer_timeout, &blocklist));
     let shares_store = store.is_some();
     tokio::select! {
-        never = Box::pin(unmounted::run(&gateway.client, node, &folders, &index_folders)), if !folders.is_empty() => match never {},
-        never = Box::pin(kept::run(&gateway.client, node, &links)), if !folders.is_empty() => match never {},
-        never = Box::pin(leftovers::run(&gateway.client, node)), if shares_store => match never {},
+        never = Box::pin(unmounted::run(&gateway.client, node, &folders, &index_folders)), if !folders.is_empty() => never,
+        never = Box::pin(kept::run(&gateway.client, node, &links)), if !folders.is_empty() => never,
+        never = Box::pin(leftovers::run(&gateway.client, node)), if shares_store => never,
         Err(error) = masters::monitor(&options.command, peer_timeout, Blocker::new(&block)) => Err(ServeError::Masters(Box::new(error))),
-        never = Box::pin(members.run(&listed, Blocker::new(&block))) => match never {},
-        never = durability.run(node) => match never {},
-        never = status::measure(node, &options.command) => match never {},
-        never = Box::pin(status::track_peers(node, &options.command, &listed)) => match never {},
-        Some(never) = async { Some(Box::pin(store?.serve(peer_timeout)).await) } => match never {},
-        Some(never) = async { Some(relay?.serve(peer_timeout, &blocklist).await) } => match never {},
+        never = Box::pin(members.run(&listed, Blocker::new(&block))) => never,
+        never = durability.run(node) => never,
+        never = status::measure(node, &options.command) => never,
+        never = Box::pin(status::track_peers(node, &options.command, &listed)) => never,
+        Some(never) = OptionFuture::from(store.map(|store| Box::pin(store.serve(peer_timeout)))) => never,
+        Some(never) = OptionFuture::from(relay.as_ref().map(|relay| relay.serve(peer_timeout, &blocklist))) => never,
         Err(error) = try_join_all(reverse_proxies) => Err(ServeError::MasterProxy(error)),
         status = supervise(options, node, &environment, &blocklist, &gateway) => {
             if status.as_ref().is_ok_and(ExitStatus::success) {
@@ -185,13 +184,13 @@ async fn supervise(
             if let Some(pid) = pid.filter(|_| !options.peer_timeout.is_zero() && timeouts::can_duplicate_sockets()) {
                 timeouts::enforce(pid, options.peer_timeout, blocklist).await;
             }
-            pending::<Infallible>().await
+            pending::<!>().await;
         };
         tokio::select! {
             status = server.wait() => break status,
             () = signals.received() => break drain_and_stop(&mut server).await,
-            never = timeouts => match never {},
-            never = status::probe(node, command, pid) => match never {},
+            never = timeouts => never,
+            never = status::probe(node, command, pid) => never,
             () = files.changed(node, options.restart_within) => {
                 drain_and_stop(&mut server).await?;
             }

@@ -1,7 +1,6 @@
 //! The status that a SeaweedFS agent reports to supervisors, health probes and Prometheus.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::future::pending;
 use std::net::IpAddr;
 use std::path::Path;
@@ -34,13 +33,13 @@ const POLL_EVERY: Duration = Duration::from_secs(1);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Tracks the address and state of one server process.
-pub(super) async fn probe(node: &Node<AgentReport>, command: CommandLine<'_>, pid: Option<u32>) -> Infallible {
+pub(super) async fn probe(node: &Node<AgentReport>, command: CommandLine<'_>, pid: Option<u32>) -> ! {
     let (ports, mut detector) = (command.ports(), FreezeDetector::new(pid));
     // Monitored: the agent has supervisors or a metrics port, so its status has a reader. A volume server's agent needs
     // the address itself.
     let is_needed = node.is_monitored() || command.roles().contains(&ServerRole::Volume);
     let Some(&(http, grpc)) = ports.first().filter(|_| is_needed) else {
-        return pending().await;
+        pending::<!>().await;
     };
     loop {
         // Without either option, `weed` picks an address of the machine.
@@ -89,7 +88,7 @@ pub(super) async fn track_peers(
     node: &Node<AgentReport>,
     command: &[String],
     listed: &watch::Sender<BTreeSet<Member>>,
-) -> Infallible {
+) -> ! {
     let masters = [masters_from_args(command), peers_from_args(command)].concat();
     while node.is_monitored() {
         sleep(POLL_EVERY).await;
@@ -103,7 +102,7 @@ pub(super) async fn track_peers(
 }
 
 /// Tracks the free space of the data directories.
-pub(super) async fn measure(node: &Node<AgentReport>, command: &[String]) -> Infallible {
+pub(super) async fn measure(node: &Node<AgentReport>, command: &[String]) -> ! {
     while node.is_monitored() {
         let command = command.to_vec();
         let found = spawn_blocking(move || disks(CommandLine(&command))).await;

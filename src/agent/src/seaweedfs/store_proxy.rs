@@ -2,7 +2,6 @@
 //!
 //! The filer authenticates end to end. That store uses neither TLS nor compression, and sends one command at a time.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -77,7 +76,7 @@ impl StoreProxy {
         ]
     }
 
-    pub(super) async fn serve(self, peer_timeout: Duration) -> Infallible {
+    pub(super) async fn serve(self, peer_timeout: Duration) -> ! {
         let config = match self.config {
             Ok(config) => config,
             Err(error) => {
@@ -86,7 +85,7 @@ impl StoreProxy {
                      created again can lose its objects",
                     quorate_api::chain(&error)
                 );
-                return pending().await;
+                pending::<!>().await;
             }
         };
         let upstream = Arc::new(Upstream {

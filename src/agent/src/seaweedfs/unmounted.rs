@@ -5,7 +5,6 @@
 //! Nothing is deleted while there is an `automation_blocker`: a pause, `repair: manual` or maintenance mode. `repair: manual`
 //! does not protect an *expedited* copy, which the server had already deleted, as for an operator's `volume.move`.
 
-use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 use std::{fs, io};
@@ -37,7 +36,7 @@ pub(super) async fn run(
     node: &Node<AgentReport>,
     folders: &[PathBuf],
     index_folders: &[PathBuf],
-) -> Infallible {
+) -> ! {
     let mut has_deleted = false;
     loop {
         if !std::mem::take(&mut has_deleted) {

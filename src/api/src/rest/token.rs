@@ -85,13 +85,7 @@ pub enum TokenError {
 /// Lower-case hexadecimal SHA-256 of a token. A plain hash is enough because tokens are random, not chosen by people.
 #[must_use]
 pub fn token_hash(token: &str) -> String {
-    use std::fmt::Write as _;
-    Sha256::digest(token.as_bytes())
-        .iter()
-        .fold(String::with_capacity(64), |mut text, byte| {
-            let _ = write!(text, "{byte:02x}");
-            text
-        })
+    hex::encode(Sha256::digest(token.as_bytes()))
 }
 
 /// The known tokens.

@@ -1,6 +1,5 @@
 //! Obtains and renews the certificate of a router in a pod. The supervisors sign it.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use quorate_api::chain;
@@ -36,9 +35,9 @@ pub(super) async fn enrolled(mut config: Config) -> Config {
 }
 
 /// Renews the certificate when it is due. The router reloads the new files automatically.
-pub(super) async fn keep_enrolled(config: Config) -> Infallible {
+pub(super) async fn keep_enrolled(config: Config) -> ! {
     let Some(enrolment): Option<Enrolment> = config.enrolment else {
-        return std::future::pending().await;
+        std::future::pending::<!>().await;
     };
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -179,7 +179,7 @@ where
             let watcher = watch_signals(shutdown.clone())?;
             let outcome = tokio::select! {
                 outcome = run(config, shutdown) => outcome,
-                never = watcher => match never {},
+                never = watcher => never,
             };
             outcome.map_err(|error| stopped(role, error).into())
         })
@@ -191,7 +191,7 @@ fn stopped<E: std::error::Error + Send + Sync + 'static>(role: impl Display, err
 }
 
 /// Cancels `shutdown` on SIGTERM or SIGINT, so that the role stops gracefully.
-fn watch_signals(shutdown: CancellationToken) -> anyhow::Result<impl Future<Output = std::convert::Infallible>> {
+fn watch_signals(shutdown: CancellationToken) -> anyhow::Result<impl Future<Output = !>> {
     let mut terminate = signal(SignalKind::terminate()).context("listening for SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("listening for SIGINT")?;
     Ok(async move {

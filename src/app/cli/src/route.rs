@@ -1,6 +1,5 @@
 //! `route`: runs a router, reloads its configuration, and optionally takes over from a running router.
 
-use std::convert::Infallible;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -66,7 +65,7 @@ async fn run(
         let serving = route_inference(config.clone(), process, Box::pin(enrolled(config.clone())), shutdown);
         return tokio::select! {
             result = Box::pin(serving) => result,
-            never = Box::pin(keep_enrolled(config)) => match never {},
+            never = Box::pin(keep_enrolled(config)) => never,
         };
     }
     let config = tokio::select! {
@@ -86,16 +85,16 @@ async fn run(
         Ok(watcher) => watcher,
         Err(error) => {
             tracing::error!(%error, "changes of the configuration will not be noticed");
-            tokio::select! {
-                () = serving => return Ok(()),
-                never = enrolment => match never {},
-            }
+            return tokio::select! {
+                () = serving => Ok(()),
+                never = enrolment => never,
+            };
         }
     };
     tokio::select! {
         () = serving => Ok(()),
-        never = watcher.publish_changes(&changed) => match never {},
-        never = enrolment => match never {},
+        never = watcher.publish_changes(&changed) => never,
+        never = enrolment => never,
     }
 }
 
@@ -112,7 +111,7 @@ impl ConfigWatcher {
 
     /// Reloads the file on SIGHUP or when it changes, and sends each valid configuration to `changed`. An invalid one
     /// is logged.
-    async fn publish_changes(&mut self, changed: &watch::Sender<Config>) -> Infallible {
+    async fn publish_changes(&mut self, changed: &watch::Sender<Config>) -> ! {
         loop {
             let asked = tokio::select! {
                 hangup = self.hangup.recv() => hangup.is_some(),

@@ -195,15 +195,11 @@ impl Checksum {
     }
 
     pub(super) fn finish(self) -> (String, u64) {
-        (hex(self.context.finish().as_ref()), self.bytes)
+        (hex::encode(self.context.finish().as_ref()), self.bytes)
     }
 }
 
 /// The SHA-256 of `bytes` in hexadecimal.
 pub(crate) fn sha256(bytes: &[u8]) -> String {
-    hex(digest(&SHA256, bytes).as_ref())
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(digest(&SHA256, bytes).as_ref())
 }

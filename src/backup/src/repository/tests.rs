@@ -7,7 +7,7 @@ use std::process::Command;
 use quorate_model::UnixMillis;
 use quorate_model::mariadb::Gtid;
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use tempfile::TempDir;
 use tokio::io::AsyncWriteExt as _;
 

@@ -10,7 +10,7 @@ use md5::{Digest as _, Md5};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use crate::repository::{Lineage, StoredFile, hex, sha256};
+use crate::repository::{Lineage, StoredFile, sha256};
 use crate::s3::{Download, Head, Upload};
 use crate::{Context as _, Error, ErrorKind, Progress, Result};
 
@@ -110,7 +110,7 @@ pub(super) async fn receive(mut download: Download, mut writer: impl AsyncWrite 
         md5.update(&chunk);
         writer.write_all(&chunk).await.context("cannot store the download")?;
     }
-    let (md5, Head { etag, headers, .. }) = (hex(&md5.finalize()), download.head);
+    let (md5, Head { etag, headers, .. }) = (hex::encode(md5.finalize()), download.head);
     let is_transformed =
         headers.contains_key("x-amz-server-side-encryption") || headers.contains_key("content-encoding");
     if etag.len() == md5.len() && !is_transformed && !etag.eq_ignore_ascii_case(&md5) {
@@ -128,7 +128,7 @@ impl Content {
         let mut md5 = Md5::new();
         let writer = tokio_util::io::InspectWriter::new(tokio::io::sink(), |bytes: &[u8]| md5.update(bytes));
         lineage.read(&self.file, writer, &Progress::default()).await?;
-        Ok(hex(&md5.finalize()))
+        Ok(hex::encode(md5.finalize()))
     }
 
     /// Uploads the content. The object appears only after the checksum has been verified.

@@ -184,15 +184,20 @@ impl Builder<'_> {
             }
             let anchor = event.anchor_id();
             let content = match event {
-                Event::SequenceEnd | Event::MappingEnd | Event::StreamEnd => break,
-                Event::Alias(id) => self.expand(id, &span, depth)?,
-                Event::SequenceStart(..) => Content::Sequence(self.nodes(depth + 1)?),
-                Event::MappingStart(..) => {
+                Event::SequenceEnd { .. } | Event::MappingEnd { .. } | Event::StreamEnd { .. } => break,
+                Event::Alias { anchor_id, .. } => self.expand(anchor_id, &span, depth)?,
+                Event::SequenceStart { .. } => Content::Sequence(self.nodes(depth + 1)?),
+                Event::MappingStart { .. } => {
                     let mut nodes = self.nodes(depth + 1)?.into_iter();
                     Content::Mapping(std::iter::from_fn(|| nodes.next().zip(nodes.next())).collect())
                 }
-                Event::Scalar(text, style, _, tag) => {
-                    let plain = style == ScalarStyle::Plain;
+                Event::Scalar {
+                    value: text,
+                    style,
+                    tag,
+                    ..
+                } => {
+                    let plain = matches!(style, ScalarStyle::Plain { .. });
                     // The parser reports an omitted value as `~`.
                     let omitted = plain && text == "~" && span.slice(self.source) != Some("~");
                     Content::Scalar(Scalar {

@@ -65,17 +65,20 @@ impl Bucket {
         let now = Timestamp::now();
         let (date, time) = (now.strftime("%Y%m%d"), now.strftime("%Y%m%dT%H%M%SZ"));
         let (date, time) = (date.to_string(), time.to_string());
-        let (host, payload) = (&self.address, hex(&Sha256::digest(&body)));
+        let (host, payload) = (&self.address, hex::encode(Sha256::digest(&body)));
         let headers = format!("host:{host}\nx-amz-content-sha256:{payload}\nx-amz-date:{time}\n");
         let canonical = format!("{method}\n{path}\n\n{headers}\n{SIGNED_HEADERS}\n{payload}");
         let scope = format!("{date}/{REGION}/s3/aws4_request");
-        let to_sign = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", hex(&Sha256::digest(canonical)));
+        let to_sign = format!(
+            "AWS4-HMAC-SHA256\n{time}\n{scope}\n{}",
+            hex::encode(Sha256::digest(canonical))
+        );
         let secret = format!("AWS4{}", self.account.password).into_bytes();
         let key = scope.split('/').fold(secret, |key, part| hmac(&key, part));
         let authorization = format!(
             "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={SIGNED_HEADERS}, Signature={}",
             self.account.user,
-            hex(&hmac(&key, &to_sign))
+            hex::encode(hmac(&key, &to_sign))
         );
         self.http
             .request(method, format!("http://{host}{path}"))
@@ -102,10 +105,6 @@ fn hmac(key: &[u8], message: &str) -> Vec<u8> {
     keyed(0x5c).chain_update(inner).finalize().to_vec()
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -113,12 +112,12 @@ mod tests {
     #[test]
     fn hmac_matches_rfc_4231_for_short_and_long_keys() {
         assert_eq!(
-            hex(&hmac(b"Jefe", "what do ya want for nothing?")),
+            hex::encode(hmac(b"Jefe", "what do ya want for nothing?")),
             "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843"
         );
         let message = "Test Using Larger Than Block-Size Key - Hash Key First";
         assert_eq!(
-            hex(&hmac(&[0xaa; 131], message)),
+            hex::encode(hmac(&[0xaa; 131], message)),
             "60e431591ee0b67f0d8a26aacbf5b77f8e0bc6213728c5140546040f0ee37f54"
         );
     }

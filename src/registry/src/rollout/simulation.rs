@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::{Moment, UnixMillis};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::{Cause, EventKind, Failure, Outcome, Pool, Trial};
 use crate::syncer::state::{Action, State};

@@ -16,7 +16,7 @@ impl ConnectionLimit {
     pub fn try_acquire(self: &Arc<Self>, max: usize) -> Option<ConnectionGuard> {
         let increment = |in_use: usize| (in_use < max).then(|| in_use.saturating_add(1));
         self.0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, increment)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, increment)
             .ok()?;
         Some(ConnectionGuard(self.clone()))
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_api::inference::{Candidate, Fault, SyncerStatus};
 use quorate_model::Moment;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::answer::ResponseClass::{self, Failed, Served, Unavailable};
 use crate::call::Call;

@@ -1,6 +1,5 @@
 //! Serves one client connection.
 
-use std::convert::Infallible;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,7 +84,7 @@ pub async fn serve(
                     .headers_mut()
                     .insert(CONNECTION, HeaderValue::from_static("close"));
             }
-            Ok::<_, Infallible>(response)
+            Ok::<_, !>(response)
         })
     });
     let serving = Box::pin(async {

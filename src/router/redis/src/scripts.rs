@@ -51,7 +51,7 @@ impl Scripts {
     }
 
     fn keep_within(&self, script: &[u8], scripts_max: usize, bytes_max: usize) {
-        let digest = format!("{:x}", Sha1::digest(script)).into_bytes();
+        let digest = hex::encode(Sha1::digest(script)).into_bytes();
         let mut scripts = self.texts.lock().unwrap_or_else(PoisonError::into_inner);
         if scripts.len() < scripts_max
             && !scripts.contains_key(&digest)

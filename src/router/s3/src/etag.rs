@@ -34,7 +34,7 @@ impl Checksum {
     }
 
     pub(super) fn verify(self) -> Result<(), Mismatch> {
-        let matches = format!("{:x}", self.actual.finalize()) == self.expected;
+        let matches = hex::encode(self.actual.finalize()) == self.expected;
         matches.then_some(()).ok_or(Mismatch)
     }
 }

@@ -3,7 +3,6 @@
 //! Rule: what a client causes does not count, such as a slow or broken body, a response with status 4xx, or a request
 //! that takes long by its nature. Only lost gateways are named: one that answers may be waiting for any server behind it.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,7 +38,7 @@ impl Faults<'_> {
         tokio::select! {
             biased;
             result = work => result,
-            never = self.report_long_wait(Duration::ZERO) => match never {},
+            never = self.report_long_wait(Duration::ZERO) => never,
         }
     }
 
@@ -54,7 +53,7 @@ impl Faults<'_> {
         result
     }
 
-    async fn report_long_wait(self, waited: Duration) -> Infallible {
+    async fn report_long_wait(self, waited: Duration) -> ! {
         sleep(LONG_WAIT.saturating_sub(waited)).await;
         loop {
             self.record(Recorder::waiting);
@@ -73,9 +72,9 @@ impl Faults<'_> {
 
 impl HedgedRequest<'_> {
     /// Reports the request for as long as it is overdue, counted from the end of its body.
-    pub(super) async fn report_long_wait(&self) -> Infallible {
+    pub(super) async fn report_long_wait(&self) -> ! {
         if may_take_long(self.request_info) || sse::is_requested(self.request_info) {
-            return pending().await;
+            pending::<!>().await;
         }
         let mut waited = self.request_info.checked_in.get().copied().unwrap_or_default();
         if let Some(upload) = self.upload.filter(|upload| upload.in_memory().is_none()) {

@@ -14,6 +14,11 @@
 //! harm. `sink` verifies a download against its `ETag` and writes it to the cache. The router holds no keys: signatures
 //! stay valid because nothing that they cover is changed.
 
+#![expect(
+    clippy::result_large_err,
+    reason = "a gateway's response is handed back, and is no larger than the success"
+)]
+
 mod absence;
 mod backoff;
 mod cache;
@@ -55,7 +60,6 @@ mod tests;
 mod upload;
 mod versioned_writes;
 
-use std::convert::Infallible;
 use std::env;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -209,7 +213,7 @@ impl S3 {
         let service = service_fn(|request| {
             let s3 = self.clone();
             async move {
-                Ok::<_, Infallible>(if is_over_limit {
+                Ok::<_, !>(if is_over_limit {
                     error(
                         StatusCode::SERVICE_UNAVAILABLE,
                         "SlowDown",

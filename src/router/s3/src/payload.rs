@@ -21,12 +21,12 @@ pub(super) type Payload = UnsyncBoxBody<Bytes, io::Error>;
 
 /// An empty body.
 pub(super) fn empty() -> Payload {
-    Empty::new().map_err(|never| match never {}).boxed_unsync()
+    Empty::new().map_err(|never| never).boxed_unsync()
 }
 
 /// A body from memory.
 pub(super) fn full(bytes: Bytes) -> Payload {
-    Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
+    Full::new(bytes).map_err(|never| never).boxed_unsync()
 }
 
 /// A part of a file, read one chunk ahead in the blocking pool. A slow reader holds no thread. A file that is too short

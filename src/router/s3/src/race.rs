@@ -111,7 +111,7 @@ impl HedgedRequest<'_> {
         tokio::select! {
             biased;
             outcome = self.race(avoided) => outcome,
-            never = self.report_long_wait() => match never {},
+            never = self.report_long_wait() => never,
         }
     }
 

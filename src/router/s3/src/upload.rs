@@ -244,7 +244,7 @@ impl Spooled {
         let more = |files: u64| (files < FILES_MAX).then(|| files + 1);
         spool
             .files
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, more)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, more)
             .ok()?;
         match tempfile::tempfile_in(&spool.dir) {
             Ok(file) => Some(Arc::new(Self {
@@ -265,7 +265,7 @@ impl Spooled {
         while let Some(chunk) = chunks.blocking_recv() {
             let length = chunk.len() as u64;
             let more = |used: u64| Some(used + length).filter(|used| *used <= self.spool.max);
-            let room = self.spool.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more);
+            let room = self.spool.used.try_update(Ordering::Relaxed, Ordering::Relaxed, more);
             if room.is_err() {
                 return false;
             }

@@ -34,11 +34,12 @@ impl Month {
     /// The month that contains this time.
     pub(crate) fn at(unix_ms: u64) -> Option<Self> {
         let time = Timestamp::from_millisecond(i64::try_from(unix_ms).ok()?).ok()?;
-        Self::starting(time.to_zoned(TimeZone::UTC).date().first_of_month())
+        Self::starting(time.to_zoned_datetime(TimeZone::UTC).date().first_of_month())
     }
 
     fn starting(first: Date) -> Option<Self> {
-        let millis = |date: Date| u64::try_from(date.to_zoned(TimeZone::UTC).ok()?.timestamp().as_millisecond()).ok();
+        let millis =
+            |date: Date| u64::try_from(date.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp().as_millisecond()).ok();
         Some(Self {
             name: first.strftime("%Y-%m").to_string(),
             time: millis(first)?..millis(first.checked_add(1.month()).ok()?)?,

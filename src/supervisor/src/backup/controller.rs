@@ -5,7 +5,6 @@
 //! scheduled job. It sends the workers an order with the runnable jobs. Invariant: each proposal is planned on a record
 //! that contains all earlier ones.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use quorate_api::rest::BackupStatus;
@@ -71,9 +70,9 @@ impl BackupController {
 
 impl Controller for BackupController {
     type Engine = Backup;
-    type Observation = Infallible;
+    type Observation = !;
     type Poll = ();
-    type Action = Infallible;
+    type Action = !;
     type Outcome = ();
     type Vote = ();
     type Request = Task;

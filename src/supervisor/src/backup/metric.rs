@@ -1,6 +1,5 @@
 //! Exports the status of backups as metrics. The worker does all other IO.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use metrics::{describe_gauge, gauge};
@@ -15,11 +14,11 @@ use crate::runner::{Driver, Execution};
 pub(crate) struct BackupDriver;
 
 impl Driver<BackupController> for BackupDriver {
-    async fn observe(&self, _: watch::Receiver<()>, _: mpsc::Sender<Infallible>) -> Infallible {
+    async fn observe(&self, _: watch::Receiver<()>, _: mpsc::Sender<!>) -> ! {
         std::future::pending().await
     }
 
-    async fn execute(&self, _: Infallible, _: Execution<BackupController>) {}
+    async fn execute(&self, _: !, _: Execution<BackupController>) {}
 
     fn export(&self, status: &BackupStatus) {
         let flag = |is_set: bool| f64::from(u8::from(is_set));

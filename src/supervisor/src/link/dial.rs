@@ -83,7 +83,7 @@ pub(crate) async fn dial(dialler: Dialler, id: String, addr: String, stop: Cance
             error = run_link(&dialler, &id, &addr, &mut connected_at) => error,
         };
         let error = match error {
-            Ok(never) => match never {},
+            Ok(never) => never,
             Err(DialError::Stopping) => return,
             Err(error) => error.to_string(),
         };
@@ -101,12 +101,7 @@ pub(crate) async fn dial(dialler: Dialler, id: String, addr: String, stop: Cance
     }
 }
 
-async fn run_link(
-    dialler: &Dialler,
-    id: &str,
-    addr: &str,
-    connected_at: &mut Option<Instant>,
-) -> Result<std::convert::Infallible, DialError> {
+async fn run_link(dialler: &Dialler, id: &str, addr: &str, connected_at: &mut Option<Instant>) -> Result<!, DialError> {
     let mut renewed = dialler.tls.changes();
     let mut stream = connect_in_time(dialler, id, addr).await?;
     *connected_at = Some(Instant::now());

@@ -3,7 +3,6 @@
 //! Test writes and checks of the servers' settings run separately from the polls.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::future::pending;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -80,7 +79,7 @@ impl Driver<RedisController> for RedisDriver {
     /// The repair of a torn slot and a job's open slots must be completed, which can take minutes.
     const CANCEL_TIMEOUT: Duration = Duration::from_mins(10);
 
-    async fn observe(&self, poll: watch::Receiver<Poll>, observations: mpsc::Sender<DriverReport>) -> Infallible {
+    async fn observe(&self, poll: watch::Receiver<Poll>, observations: mpsc::Sender<DriverReport>) -> ! {
         let (targets, probes) = (watch::Sender::new(None), watch::Sender::default());
         tokio::select! {
             never = Box::pin(self.poll(poll, &observations, &targets, probes.subscribe())) => never,
@@ -155,7 +154,7 @@ impl RedisDriver {
         observations: &mpsc::Sender<DriverReport>,
         targets: &watch::Sender<Targets>,
         probes: watch::Receiver<Probes>,
-    ) -> Infallible {
+    ) -> ! {
         let (tls, mut seeds) = (self.tls().await, self.config.nodes.clone());
         let (mut round, mut log_in_at) = (0_usize, Moment::ZERO);
         loop {
@@ -182,7 +181,7 @@ impl RedisDriver {
                 generation: poll.generation,
             };
             if observations.send(routers).await.is_err() || observations.send(polled).await.is_err() {
-                return pending().await;
+                pending::<!>().await;
             }
             tokio::select! {
                 () = interval(&mut wanted) => {}

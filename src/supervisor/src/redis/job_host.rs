@@ -1,7 +1,6 @@
 //! Runs an operation as a job: its output goes to the log and the job's result, and its progress to the controller.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::{Mutex, PoisonError};
 
@@ -62,11 +61,11 @@ impl<'a> JobHost<'a> {
         let forward_stop = async {
             drop(stopped.wait_for(|id| *id == Some(self.id)).await);
             stop.cancel();
-            pending::<Infallible>().await
+            pending::<!>().await
         };
         let mut result = tokio::select! {
             result = work => result,
-            never = forward_stop => match never {},
+            never = forward_stop => never,
         };
         if let Err(error) = &mut result {
             error.what.truncate(error.what.floor_char_boundary(LINE_BYTES_MAX));

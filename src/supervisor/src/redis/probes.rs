@@ -2,7 +2,6 @@
 //! This runs separately from the polls, which a paused master must not slow down.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
@@ -39,7 +38,7 @@ pub(super) struct Probes {
 
 impl Probes {
     /// Probes continuously and publishes the results to `results`.
-    pub(super) async fn run(targets: watch::Receiver<Targets>, results: watch::Sender<Self>) -> Infallible {
+    pub(super) async fn run(targets: watch::Receiver<Targets>, results: watch::Sender<Self>) -> ! {
         let (mut last, mut round) = (Self::default(), 0_usize);
         loop {
             sleep(WRITE_EVERY).await;

@@ -1,6 +1,5 @@
 //! Server-sent events.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -117,7 +116,7 @@ fn permit(api: &Api) -> Result<OwnedSemaphorePermit, ApiError> {
 }
 
 /// Ends the stream when the supervisor stops, so that it does not delay the shutdown.
-fn respond(api: &Api, events: impl Stream<Item = Result<Event, Infallible>> + Send + 'static) -> Response {
+fn respond(api: &Api, events: impl Stream<Item = Result<Event, !>> + Send + 'static) -> Response {
     let stop = api.stop.clone();
     let events = events.take_until(async move { stop.cancelled().await });
     Sse::new(events)

@@ -1,6 +1,5 @@
 //! The IO side of a controller, which is the state machine that makes the decisions for one cluster.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use quorate_raft::Node;
@@ -16,7 +15,7 @@ pub(crate) trait Driver<C: Controller>: Send + 'static {
 
     /// Observes until dropped. `poll` says what to observe next: it has the controller's latest
     /// [`Effect::Poll`](super::Effect::Poll).
-    async fn observe(&self, poll: watch::Receiver<C::Poll>, observations: mpsc::Sender<C::Observation>) -> Infallible;
+    async fn observe(&self, poll: watch::Receiver<C::Poll>, observations: mpsc::Sender<C::Observation>) -> !;
 
     /// Runs an action. After cancellation it must stop at a safe point and release its locks.
     async fn execute(&self, action: C::Action, execution: Execution<C>) -> C::Outcome;

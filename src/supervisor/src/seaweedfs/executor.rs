@@ -3,7 +3,6 @@
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 
 use quorate_api::chain;
 use quorate_api::clock::Clock;
@@ -68,7 +67,7 @@ async fn as_leader<T>(execution: &Execution, work: impl Future<Output = T>) -> O
 }
 
 impl Driver<SeaweedfsController> for SeaweedfsDriver {
-    async fn observe(&self, poll: watch::Receiver<PollTargets>, observations: mpsc::Sender<Observation>) -> Infallible {
+    async fn observe(&self, poll: watch::Receiver<PollTargets>, observations: mpsc::Sender<Observation>) -> ! {
         Observer::new(&self.client, &self.masters, poll, observations)
             .run()
             .await

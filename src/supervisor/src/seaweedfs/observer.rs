@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,7 +54,7 @@ impl<'a> Observer<'a> {
         }
     }
 
-    pub(super) async fn run(&self) -> Infallible {
+    pub(super) async fn run(&self) -> ! {
         tokio::select! {
             never = Box::pin(self.ping()) => never,
             never = Box::pin(self.refresh_topology()) => never,
@@ -77,7 +76,7 @@ impl<'a> Observer<'a> {
         Ok(topology)
     }
 
-    async fn ping(&self) -> Infallible {
+    async fn ping(&self) -> ! {
         let (mut missed_by_masters, mut hung_servers) = (BTreeSet::new(), BTreeSet::new());
         loop {
             let (interval, topology) = (sleep(PING_EVERY), self.topology.borrow().clone());
@@ -108,7 +107,7 @@ impl<'a> Observer<'a> {
         }
     }
 
-    async fn refresh_topology(&self) -> Infallible {
+    async fn refresh_topology(&self) -> ! {
         let mut missed = self.missed.subscribe();
         loop {
             drop(missed.wait_for(|servers| !servers.is_empty()).await);
@@ -120,7 +119,7 @@ impl<'a> Observer<'a> {
         }
     }
 
-    async fn poll_volumes(&self) -> Infallible {
+    async fn poll_volumes(&self) -> ! {
         let mut poll = self.poll.clone();
         loop {
             let refresh = poll.borrow().refresh;
@@ -179,7 +178,7 @@ impl<'a> Observer<'a> {
     }
 
     /// Polls the servers other than volume servers: masters, filers and gateways.
-    async fn poll_frontends(&self) -> Infallible {
+    async fn poll_frontends(&self) -> ! {
         let (client, http) = (self.client, StatusClient::new(MASTER_STATUS_TIMEOUT).ok());
         loop {
             let (silent, former, filers, gateways, scripts, version) = tokio::join!(
@@ -219,7 +218,7 @@ impl<'a> Observer<'a> {
         Ok(answers)
     }
 
-    async fn poll_filer(&self) -> Infallible {
+    async fn poll_filer(&self) -> ! {
         loop {
             let started = Clock.now();
             let config = match timeout(FILER_TIMEOUT, self.client.filer_config()).await {

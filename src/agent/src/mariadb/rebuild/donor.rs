@@ -3,7 +3,6 @@
 //! Rule: one copy runs at a time, and a rebuild preempts a base backup. A copy is aborted if it blocks commits for too
 //! long or if a switchover needs the backup lock.
 
-use std::convert::Infallible;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -235,7 +234,7 @@ impl Donor {
         let buffer_growth = grow_buffer_when_locked(stage.clone(), &buffer);
         tokio::select! {
             done = async { tokio::try_join!(watched, self.send_all(to, recipient, chunks, stage)) } => done.map(|(ended, ())| ended),
-            never = buffer_growth => match never {},
+            never = buffer_growth => never,
         }
     }
 
@@ -287,7 +286,7 @@ const fn is_locked(stage: Stage) -> bool {
 }
 
 /// Enlarges the buffer when the backup takes locks. Never returns.
-async fn grow_buffer_when_locked(mut stage: watch::Receiver<Stage>, buffer: &Semaphore) -> Infallible {
+async fn grow_buffer_when_locked(mut stage: watch::Receiver<Stage>, buffer: &Semaphore) -> ! {
     if stage.wait_for(|stage| is_locked(*stage)).await.is_ok() {
         buffer.add_permits(BUFFER_CHUNKS_LOCKED - BUFFER_CHUNKS);
     }

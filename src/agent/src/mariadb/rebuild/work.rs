@@ -21,8 +21,6 @@ use quorate_mariadb::identity::{IDENTITY_FILE, Identity};
 use quorate_mariadb::process::Launch;
 use quorate_model::legacy::DataMark;
 use quorate_model::mariadb::{GtidSet, RebuildProgress, RebuildStep};
-use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -320,9 +318,8 @@ fn why(job: &RebuildJob, lost: Option<&LostTransactions>) -> String {
 /// Chooses a `server_id` that differs from the old directory's and from all in `state`, because a replica skips
 /// transactions that carry its own id.
 fn unused_server_id(state: &GtidSet, replaced: Option<&Identity>) -> u32 {
-    let mut random = StdRng::from_os_rng();
     loop {
-        let id = random.random_range(1 << 16..1 << 31);
+        let id = rand::random_range(1 << 16..1 << 31);
         if state.iter().all(|gtid| gtid.server != id) && replaced.is_none_or(|old| old.server_id != id) {
             return id;
         }

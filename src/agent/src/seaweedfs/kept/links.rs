@@ -4,7 +4,6 @@
 //! together, and are removed only after a vacuum or a transfer has replaced their content.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::future::pending;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -55,12 +54,12 @@ impl Links {
     }
 
     /// Follows all directories concurrently, so that a hung disk delays only its own.
-    pub(in crate::seaweedfs) async fn follow(&self) -> Infallible {
+    pub(in crate::seaweedfs) async fn follow(&self) -> ! {
         join_all(self.deleted.iter().map(|(folder, it)| self.follow_folder(folder, it))).await;
         pending().await
     }
 
-    async fn follow_folder(&self, folder: &Path, deleted: &watch::Sender<Vec<Deleted>>) -> Infallible {
+    async fn follow_folder(&self, folder: &Path, deleted: &watch::Sender<Vec<Deleted>>) -> ! {
         let changes = WatchFlags::CREATE | WatchFlags::MOVED_TO | WatchFlags::DELETE;
         let (watch, mut has_failed) = (DirectoryWatch::new(folder, changes), false);
         loop {

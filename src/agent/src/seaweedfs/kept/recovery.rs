@@ -2,7 +2,6 @@
 //! supervisor.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::os::unix::fs::MetadataExt as _;
 use std::time::Duration;
 use std::{fs, io};
@@ -62,7 +61,7 @@ struct Recovery<'a> {
 }
 
 /// Maintains the links, and restores or discards the copies that the server deletes.
-pub(in crate::seaweedfs) async fn run(client: &Client, node: &Node<AgentReport>, links: &Links) -> Infallible {
+pub(in crate::seaweedfs) async fn run(client: &Client, node: &Node<AgentReport>, links: &Links) -> ! {
     let mut recovery = Recovery {
         client,
         node,

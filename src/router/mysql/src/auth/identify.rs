@@ -10,7 +10,7 @@
 use quorate_api::login::Proof;
 use quorate_api::login::ed25519::{self, RESPONSE_LEN, SCRAMBLE_LEN};
 use quorate_api::login::native::{self, Scramble, Stage2};
-use rand::Rng as _;
+use rand::RngExt as _;
 use tokio::io::{AsyncRead, AsyncWrite};
 use zeroize::Zeroizing;
 

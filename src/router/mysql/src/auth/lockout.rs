@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_router_core::route::{Access, Route};
-use rand::Rng as _;
+use rand::RngExt as _;
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;

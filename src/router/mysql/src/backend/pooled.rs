@@ -49,7 +49,7 @@ impl Reservations {
     /// Takes a reservation, unless `max` are taken.
     pub(crate) fn take(&self, max: usize) -> Option<Reservation> {
         let next = |taken: usize| (taken < max).then(|| taken.saturating_add(1));
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).ok()?;
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, next).ok()?;
         Some(Reservation(self.0.clone()))
     }
 }

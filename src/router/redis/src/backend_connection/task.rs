@@ -6,7 +6,6 @@
 //! arrived.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker};
@@ -55,7 +54,7 @@ impl BackendConnection {
     pub(crate) async fn run(self: Arc<Self>, pool: Arc<ConnectionPool>) {
         let opened = tokio::select! {
             opened = self.open(&pool) => opened,
-            never = self.report_slow_login(&pool) => match never {},
+            never = self.report_slow_login(&pool) => never,
             () = pool.cluster.until_replaced(&self.node), if self.purpose.role == Role::Master => Err(ConnectionLoss::Replaced),
         };
         let (why, task) = match opened {
@@ -98,7 +97,7 @@ impl BackendConnection {
     }
 
     /// Reports the wait of the requests for which the connection is being opened.
-    async fn report_slow_login(&self, pool: &ConnectionPool) -> Infallible {
+    async fn report_slow_login(&self, pool: &ConnectionPool) -> ! {
         sleep(LONG_WAIT).await;
         loop {
             let address = Some(self.node.address.as_str());

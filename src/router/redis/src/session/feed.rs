@@ -4,7 +4,6 @@
 //! libraries catch up.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -208,7 +207,7 @@ impl PubSubConnection {
         })
     }
 
-    async fn listen(&mut self) -> Result<Infallible, End> {
+    async fn listen(&mut self) -> Result<!, End> {
         let mut connection = self.connect().await?;
         if let Some((change, _)) = &self.pending {
             connection

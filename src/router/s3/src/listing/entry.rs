@@ -1,7 +1,6 @@
 //! A filer's entry, reduced to what a listing shows.
 
 use std::borrow::Cow;
-use std::fmt::Write as _;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -162,21 +161,14 @@ fn etag(recorded: Option<String>, md5: Option<&str>, chunks: &[Chunk<'_>]) -> St
         return recorded.trim_matches('"').to_owned();
     }
     match (bytes(md5), chunks) {
-        (Some(md5), _) => hex(&md5),
+        (Some(md5), _) => hex::encode(md5),
         (None, []) => String::new(),
-        (None, [only]) => hex(&digest(only)),
+        (None, [only]) => hex::encode(digest(only)),
         (None, _) => {
             let digests: Vec<u8> = chunks.iter().flat_map(digest).collect();
-            format!("{}-{}", hex(&Md5::digest(digests)), chunks.len())
+            format!("{}-{}", hex::encode(Md5::digest(digests)), chunks.len())
         }
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }
 
 #[cfg(test)]

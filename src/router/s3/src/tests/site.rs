@@ -1,6 +1,5 @@
 //! A router and its scripted gateways on loopback.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -101,7 +100,7 @@ impl Store {
                 let store = self.clone();
                 let service = service_fn(move |request| {
                     let store = store.clone();
-                    async move { Ok::<_, Infallible>(store.respond(gateway, clock_offset_s, request).await) }
+                    async move { Ok::<_, !>(store.respond(gateway, clock_offset_s, request).await) }
                 });
                 tasks.spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
             }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_model::Epoch;
-use rand::Rng as _;
+use rand::RngExt as _;
 use tokio::task::JoinSet;
 
 use super::client::Session;

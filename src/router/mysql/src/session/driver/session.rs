@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_api::binlog::Key;
 use quorate_api::login::native::Scramble;
-use rand::Rng as _;
+use rand::RngExt as _;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep, timeout};
