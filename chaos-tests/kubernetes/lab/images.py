@@ -84,7 +84,7 @@ def append(tar, name, source):
 
 
 def pause():
-    subprocess.run(["gcc", "-Os", "-static", "-s", "-o", HOME / "pause", HERE / "pause.c"], check=True)
+    subprocess.run(["gcc", "-std=c23", "-Os", "-static", "-s", "-o", HOME / "pause", HERE / "pause.c"], check=True)
     image = Image("localhost/pause:1", 0)
     image.files = {"/pause": HOME / "pause"}
     return image
@@ -146,11 +146,11 @@ def python():
 
 
 def triton():
-    """NVIDIA's own build for CPUs, from their package."""
-    image = interpreter("localhost/tritonserver:pymysql").pip("triton", "--no-deps", "nvidia-pytriton==0.7.0", "numpy<2", "PyMySQL==1.1.1")
+    """NVIDIA's own build for CPUs, from their package. Its backend was built for NumPy 1."""
+    image = interpreter("localhost/tritonserver:pymysql").pip("triton", "--no-deps", "nvidia-pytriton==0.7.0", "numpy<2", "PyMySQL==1.2.4")
     # Triton's S3 client loads OpenSSL's legacy provider at run time.
     image.add("/bin/bash", "/usr/bin/tar", "/usr/lib/x86_64-linux-gnu/ossl-modules")
-    subprocess.run(["gcc", "-shared", "-fPIC", "-o", HOME / "cudart.so", HERE / "cudart.c"], check=True)
+    subprocess.run(["gcc", "-std=c23", "-shared", "-fPIC", "-o", HOME / "cudart.so", HERE / "cudart.c"], check=True)
     image.files["/usr/lib/libcudart.so.12"] = HOME / "cudart.so"
     server, stub = "/opt/site/pytriton/tritonserver", "triton_python_backend_stub"
     image.files[f"{server}/backends/python/{stub}"] = image.files[f"{server}/python_backend_stubs/{PYTHON[6:]}/{stub}"]
@@ -163,5 +163,5 @@ def triton():
 
 for wanted in sys.argv[2:]:
     target = HOME / "img" / f"{wanted}.tar"
-    if not target.exists() or target.stat().st_mtime < Path(__file__).stat().st_mtime:
+    if not target.exists() or target.stat().st_mtime < max(it.stat().st_mtime for it in (Path(__file__), HERE / "requirements.txt")):
         globals()[wanted]().write(target, f"/{wanted}" if wanted in ("pause", "coredns") else "docker-entrypoint.sh")

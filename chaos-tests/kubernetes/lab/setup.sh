@@ -1,16 +1,19 @@
 #!/bin/bash
-# Everything the cluster needs on a bare Debian 12: packages, programs, images. Safe to repeat; warm it takes a second.
+# Everything the cluster needs on a Debian 12 with the tests' GCC and Python: packages, programs, images. Safe to repeat; warm it takes a second.
 #
 #   setup.sh [SUITE...]    also what these suites need
 set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 root=$here/../../..
 "$root/scripts/setup.sh" --kubernetes
-if ! cmp -s "$here/requirements.txt" "$OUT/python/requirements.txt"; then
-  /usr/bin/python3 -m venv "$OUT/python"
+wanted=$(cd "$root" && python3 --version && cat "$here/requirements.txt")
+if [ "$wanted" != "$(cat "$OUT/python/installed.txt" 2>/dev/null)" ]; then
+  (cd "$root" && python3 -m venv --clear "$OUT/python")
   "$OUT/python/bin/pip" install --quiet --requirement "$here/requirements.txt"
-  cp "$here/requirements.txt" "$OUT/python/"
+  echo "$wanted" >"$OUT/python/installed.txt"
 fi
+# The images hold Debian's Python, because Triton's backend embeds 3.11 or 3.12.
+[ -x "$OUT/image-python/bin/pip" ] || /usr/bin/python3 -m venv "$OUT/image-python"
 images=(pause mariadb python)
 for suite; do
   case $suite in
@@ -23,4 +26,4 @@ for suite; do
     gitops) "$here/gitops.sh"; images+=(redis seaweedfs) ;;
   esac
 done
-"$OUT/python/bin/python" "$here/images.py" "$OUT" "${images[@]}"
+"$OUT/image-python/bin/python" "$here/images.py" "$OUT" "${images[@]}"

@@ -87,9 +87,15 @@ def flowing(nodes=NODES, of=None):
             until(f"{engine} takes writes from {node}", lambda: any("read" in it for it in entries(engine, [node], now)), 180)
 
 
+def cache(**options):
+    """redis-py would otherwise send a command again after an error or 5 s, and hide the failure."""
+    once = redis.retry.Retry(redis.backoff.NoBackoff(), 0)
+    return redis.Redis(router(), retry=once, socket_timeout=30, decode_responses=True, **options)
+
+
 def present(engine, keys):
     if engine == "redis":
-        values = redis.Redis(router(), password=quorate.secret("redis", "redis"), decode_responses=True).mget(keys)
+        values = cache(password=quorate.secret("redis", "redis")).mget(keys)
         return {key for key, value in zip(keys, values) if key == value}
     if engine == "s3":
         store = s3()

@@ -12,8 +12,6 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 
-import redis
-
 from . import ledger, manifests, quorate
 from .cluster import NODES, STATE, api, apply, kubectl, lab, parse, prepare, run, say, until
 
@@ -53,7 +51,7 @@ def install():
 
 def cache():
     password = quorate.secret("redis", "redis")
-    return redis.Redis(ledger.router(), password=password, decode_responses=True, socket_timeout=30)
+    return ledger.cache(password=password)
 
 
 def ask(command):

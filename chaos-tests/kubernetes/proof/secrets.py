@@ -49,7 +49,7 @@ def logins():
         return lambda: pymysql.connect(host=ledger.router(), user=user, password=password).close()
 
     def keys(user, password):
-        return lambda: redis.Redis(ledger.router(), username=user, password=password).get("{shop}:key")
+        return lambda: ledger.cache(username=user, password=password).get("{shop}:key")
 
     def s3(key_id, key):
         client = minio.Minio(f"{ledger.router()}:8333", key_id, key, secure=False, region="us-east-1")

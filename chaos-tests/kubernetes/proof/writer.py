@@ -74,7 +74,8 @@ class Redis:
 
     def __init__(self):
         import redis
-        self.redis = redis.Redis("127.0.0.1", password=os.environ["REDIS"], decode_responses=True, single_connection_client=True)
+        once = {"retry": redis.retry.Retry(redis.backoff.NoBackoff(), 0), "socket_timeout": None}
+        self.redis = redis.Redis("127.0.0.1", password=os.environ["REDIS"], decode_responses=True, single_connection_client=True, **once)
 
     def write(self, key):
         self.redis.set(key, key)

@@ -1,7 +1,8 @@
 module lab/cert-manager
 
-go 1.24.0
+go 1.27
 
+// Upgraded only together with the lab's Kubernetes and Argo CD. It determines the versions of the other modules.
 require (
 	github.com/cert-manager/cert-manager v1.18.2
 	k8s.io/utils v0.0.0-20241210054802-24370beab758
