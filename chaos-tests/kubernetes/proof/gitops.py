@@ -20,7 +20,8 @@ def start(name, *command):
 
 def start_cert_manager():
     key, root = STATE / "site.key", STATE / "site.crt"
-    run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-out", root, "-subj", "/CN=site", "-days", "3650")
+    run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-out", root, "-subj", "/CN=site", "-days", "3650",
+        "-addext", "keyUsage=critical,keyCertSign,cRLSign")
     kubectl(f"create secret tls site --key {key} --cert {root}")
     apply({"apiVersion": "cert-manager.io/v1", "kind": "ClusterIssuer", "metadata": {"name": "site"}, "spec": {"ca": {"secretName": "site"}}})
     start("cert-manager", "cert-manager")

@@ -20,8 +20,6 @@ def secret(name, key):
 @cache
 def trust():
     context = ssl.create_default_context(cadata=secret("supervisors", "ca.crt"))
-    # Python 3.13 turned this on. It rejects a certificate without an authority key identifier.
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     # Pods are called by address.
     context.check_hostname = False
     return context

@@ -241,9 +241,15 @@ fn leaf(role: Role, name: &str, clusters: &[String], hosts: &[String]) -> Result
     let addresses = addresses.filter_map(|host| host.parse().ok());
     params.subject_alt_names.extend(addresses.map(SanType::IpAddress));
     params.distinguished_name.push(DnType::CommonName, subject.as_str());
+    set_leaf_extensions(&mut params);
+    Ok(params)
+}
+
+fn set_leaf_extensions(params: &mut CertificateParams) {
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    Ok(params)
+    // RFC 5280 requires it, and Python enforces that by default since 3.13.
+    params.use_authority_key_identifier_extension = true;
 }
 
 /// The parameters and validity period of a root certificate.
@@ -294,4 +300,38 @@ pub(crate) fn write_private(path: &Path, text: &str) -> Result<(), PkiError> {
         source,
     };
     quorate_fs::replace(path, text.as_bytes(), quorate_fs::Options::PRIVATE).map_err(failed)
+}
+
+#[cfg(test)]
+mod tests {
+    use x509_parser::extensions::ParsedExtension;
+    use x509_parser::pem::parse_x509_pem;
+
+    use super::*;
+
+    /// A certificate's subject and authority key identifiers.
+    fn key_identifiers(file: &Path) -> (Option<Vec<u8>>, Option<Vec<u8>>) {
+        let (_, pem) = parse_x509_pem(&std::fs::read(file).unwrap()).unwrap();
+        let (mut subject, mut authority) = (None, None);
+        for extension in pem.parse_x509().unwrap().extensions() {
+            match extension.parsed_extension() {
+                ParsedExtension::SubjectKeyIdentifier(id) => subject = Some(id.0.to_vec()),
+                ParsedExtension::AuthorityKeyIdentifier(id) => {
+                    authority = id.key_identifier.as_ref().map(|id| id.0.to_vec());
+                }
+                _ => {}
+            }
+        }
+        (subject, authority)
+    }
+
+    #[test]
+    fn a_certificate_names_the_key_of_its_authority() {
+        let dir = tempfile::tempdir().unwrap();
+        let authority = Authority::create(dir.path(), "test").unwrap();
+        let files = authority.issue(Role::Supervisor, "s1", &[]).unwrap();
+        let (of_authority, _) = key_identifiers(&files.ca);
+        assert!(of_authority.is_some());
+        assert_eq!(key_identifiers(&files.cert).1, of_authority);
+    }
 }

@@ -7,13 +7,13 @@ use std::fs;
 use std::path::Path;
 
 use rcgen::{
-    CertificateParams, CertificateSigningRequestParams, CidrSubnet, DnType, ExtendedKeyUsagePurpose, GeneralSubtree,
-    Issuer, KeyPair, KeyUsagePurpose, NameConstraints,
+    CertificateParams, CertificateSigningRequestParams, CidrSubnet, DnType, GeneralSubtree, Issuer, KeyPair,
+    NameConstraints,
 };
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject as _;
 
-use super::{PkiError, make_folder, root, set_validity, validity_period, write_private};
+use super::{PkiError, make_folder, root, set_leaf_extensions, set_validity, validity_period, write_private};
 use crate::clock::Clock;
 use crate::tls::{Role, Validity, cluster_name};
 
@@ -102,8 +102,7 @@ impl RouterAuthority {
         ];
         let mut params = CertificateParams::new(names).map_err(failed)?;
         params.distinguished_name.push(DnType::CommonName, subject.as_str());
-        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        set_leaf_extensions(&mut params);
         set_validity(&mut params, validity_period(days, self.expires_at));
         request.params = params;
         Ok(request.signed_by(&self.issuer).map_err(failed)?.pem())
