@@ -103,7 +103,13 @@ fn install() -> Result<Triton> {
     let place = home.join(".cache/quorate-bench/triton");
     let python = place.join("bin/python");
     if !python.exists() {
-        output(Command::new("python3").args(["-m", "venv"]).arg(&place))?;
+        // The backend needs an older Python than the default, which this script finds or installs.
+        output(&mut Command::new(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../scripts/install-triton.sh"
+        )))?;
+        let older = home.join(".cache/quorate-triton/bin/python");
+        output(Command::new(older).args(["-m", "venv"]).arg(&place))?;
     }
     let evaluate = |code: &str| output(Command::new(&python).args(["-c", code]));
     let site = PathBuf::from(evaluate("import sysconfig; print(sysconfig.get_paths()['purelib'])")?);
