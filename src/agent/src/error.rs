@@ -56,6 +56,9 @@ pub enum Error {
     /// The disk probe thread cannot be started.
     #[error("cannot start the disk probe thread")]
     DiskProbe(#[source] io::Error),
+    /// The threads that relay clients cannot be started.
+    #[error("cannot start the worker threads")]
+    Threads(#[source] io::Error),
     /// The agent was killed while it replaced the data directory, and cannot finish that.
     #[error("cannot finish or undo an interrupted rebuild in `{}`; check its folders `data`, `rebuild` and `quarantine`", path.display())]
     Rebuild {

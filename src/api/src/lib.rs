@@ -10,6 +10,7 @@
 //! - [`rest`] has the types of the operators' REST API, and [`client`] is its client.
 //! - [`clock`] is the only module that reads a clock.
 //! - [`log_queue`] keeps a stalled standard error from blocking a role.
+//! - [`workers`] are the threads on which routers and agents serve clients.
 //!
 //! ```text
 //!   agent, router ──link───► supervisor         Hello / Welcome, then ToSupervisor | FromSupervisor
@@ -45,6 +46,7 @@ pub mod rotation;
 pub mod s3;
 pub mod tls;
 pub mod uplink;
+pub mod workers;
 
 pub use build_info::BuildInfo;
 pub use chain::chain;

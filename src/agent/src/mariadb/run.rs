@@ -12,6 +12,7 @@ use quorate_api::files::raise_file_limit;
 use quorate_api::link::{FailsafeGrant, FromSupervisor, Peer};
 use quorate_api::tls::{Role, Tls, reload_periodically};
 use quorate_api::uplink::{Frame, Link};
+use quorate_api::workers::WorkerPool;
 use quorate_mariadb::Connector;
 use quorate_mariadb::act::Source;
 use quorate_mariadb::secrets::Secrets;
@@ -33,7 +34,9 @@ use crate::mariadb::feed::{DialContext, FailsafeResponder, LocalServer, Relay, S
 use crate::mariadb::machine;
 use crate::mariadb::machine::{Event, Machine, RebuildJob, SourceEndpoint};
 use crate::mariadb::prepare::{Prepared, prepare_server};
-use crate::mariadb::proxy::{AdmissionGate, BinlogSearches, Listener, Passwords, Positions, waiting_limit};
+use crate::mariadb::proxy::{
+    AdmissionGate, BinlogSearches, Listener, Passwords, Positions, WORKER_THREADS, waiting_limit,
+};
 use crate::mariadb::rebuild::{Donor, RebuildWorker};
 use crate::mariadb::server::{BinlogWatch, ServerContext, StateSnapshot, watch_disk};
 use crate::mariadb::shell::EffectExecutor;
@@ -102,7 +105,8 @@ pub fn run_as(
         agent.spawn(agent.peers.clone().run(agent.stop.clone()));
         let (disk, disk_requests) = mpsc::channel(1);
         watch_disk(agent.config.server.home.clone(), disk_requests, agent.events.clone()).map_err(Error::DiskProbe)?;
-        let executor = agent.start_tasks(server, secrets, listeners, disk);
+        let workers = WorkerPool::start(WORKER_THREADS).map_err(Error::Threads)?;
+        let executor = agent.start_tasks(server, secrets, listeners, disk, workers);
         executor.run(inbox).await;
         agent.stop.cancel();
         agent.tasks.close();
@@ -144,6 +148,7 @@ impl Agent {
         secrets: Secrets,
         listeners: Listeners,
         disk: mpsc::Sender<()>,
+        workers: WorkerPool,
     ) -> EffectExecutor {
         let stop = || self.stop.clone();
         let machine = self.machine(&server);
@@ -175,6 +180,7 @@ impl Agent {
             routers: self.config.door.routers.clone(),
             events: self.events.clone(),
             tasks: self.tasks.clone(),
+            workers,
             donor: donor.clone(),
             waiting: waiting_limit(),
             passwords: Passwords::new(context.clone()),

@@ -17,8 +17,8 @@ use tokio_util::sync::CancellationToken;
 use crate::host::HostOptions;
 use crate::telemetry::{self, LogOptions};
 
-/// Worker threads of an agent, which proxies one machine's traffic. The backup worker, registry and syncer use the same
-/// number.
+/// Threads of an agent's main runtime; a MariaDB agent's clients have their own. The backup worker, registry and syncer
+/// use the same number.
 const WORKERS: usize = 2;
 /// Threads of a supervisor's or router's main runtime, which only makes decisions: cross-thread wakeups would cost more
 /// than that work. Raft, the routers' links and a router's clients have their own threads.

@@ -23,7 +23,6 @@ pub mod route;
 pub(crate) mod session_metrics;
 pub mod socket;
 pub mod state_file;
-pub mod workers;
 
 pub use config::Config;
 pub use error::Error;

@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_api::workers::WorkerPool;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -13,7 +14,6 @@ use crate::config::LiveConfig;
 pub use crate::connection_limit::ConnectionGuard;
 use crate::connection_limit::ConnectionLimit;
 use crate::route::Access;
-use crate::workers::WorkerPool;
 
 /// Pause after a failure that concerns the process and not one client.
 const PAUSE: Duration = Duration::from_millis(100);

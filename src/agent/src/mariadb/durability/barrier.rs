@@ -5,12 +5,14 @@
 //! relayed. Invariant: a client sees OK only for a write that another node has (I6 in docs/protocol.md). See
 //! docs/decisions/mariadb-fencing.md.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use quorate_api::clock::Clock;
 use quorate_mariadb::active_binlog::{ActiveBinlog, Position, committed};
 use quorate_mariadb::{Connector, Layout, Session, SqlError};
+use quorate_model::Moment;
 use quorate_model::mariadb::Gtid;
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
@@ -20,11 +22,16 @@ use tokio::time::{sleep, timeout};
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay after a failed query, and between polls for a reply that is still waiting.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
+/// How long a known end of the binlog serves as the start of commands. An earlier start is safe, but a read would wait
+/// for a commit that was cancelled since, for as long as the replicas are down.
+const KNOWN_END_VALID_FOR: Duration = Duration::from_millis(2);
 
 /// Tracks the acknowledged part of a primary's binlog, and delays replies to clients until it includes their commits.
 #[derive(Debug)]
 pub(crate) struct ReplyBarrier {
     binlog: Arc<ActiveBinlog>,
+    /// The last known end of the binlog, and until when it is used.
+    known_end: Mutex<Option<(Position, Moment)>>,
     progress: watch::Sender<Progress>,
     /// Number of the last poll of the commit position that has started.
     polls: AtomicU64,
@@ -46,6 +53,7 @@ impl ReplyBarrier {
     pub(super) fn new(layout: &Layout) -> Self {
         Self {
             binlog: Arc::new(ActiveBinlog::new(layout)),
+            known_end: Mutex::default(),
             progress: watch::Sender::default(),
             polls: AtomicU64::new(0),
             poll_wanted: Notify::new(),
@@ -81,11 +89,21 @@ impl ReplyBarrier {
     }
 
     /// A position before every commit of a command that is sent now.
-    pub(crate) fn start_position(&self) -> Position {
+    pub(crate) fn start_position(&self, now: Moment) -> Position {
         if !self.progress.borrow().enforced {
             return Position::START;
         }
-        self.binlog.end().unwrap_or(Position::START)
+        let known = *self.known_end.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = known.filter(|(_, until)| now < *until).map(|(end, _)| end);
+        known.or_else(|| self.read_end(now)).unwrap_or(Position::START)
+    }
+
+    /// Reads the end of the binlog from the file system, and keeps it for the commands that follow.
+    fn read_end(&self, now: Moment) -> Option<Position> {
+        let end = self.binlog.end();
+        *self.known_end.lock().unwrap_or_else(PoisonError::into_inner) =
+            end.map(|end| (end, now.after(KNOWN_END_VALID_FOR)));
+        end
     }
 
     /// Waits until the ack set has every transaction after `since` that is committed by now, or has `last_gtid`, the last commit
@@ -95,7 +113,7 @@ impl ReplyBarrier {
         if !enforced {
             return;
         }
-        let mut until = self.binlog.end().unwrap_or(Position::MAX);
+        let mut until = self.read_end(Clock.now()).unwrap_or(Position::MAX);
         if until <= since.max(acked) || last_gtid.is_some_and(|gtid| self.binlog.precedes(gtid, acked)) {
             return;
         }
@@ -148,5 +166,51 @@ impl ReplyBarrier {
         self.progress
             .send_modify(|progress| (progress.poll, progress.committed) = (poll, position));
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An enforced barrier, and a function that sets the length of its only binlog file.
+    fn barrier(home: &std::path::Path) -> (ReplyBarrier, impl Fn(u64)) {
+        let layout = Layout::below(home);
+        let (index, path) = (layout.binlog_index(), layout.binlog_index().with_extension("000001"));
+        std::fs::create_dir_all(index.parent().unwrap()).unwrap();
+        std::fs::write(index, format!("{}\n", path.display())).unwrap();
+        let file = std::fs::File::create(path).unwrap();
+        let barrier = ReplyBarrier::new(&layout);
+        barrier.enforce(true);
+        (barrier, move |len| file.set_len(len).unwrap())
+    }
+
+    const fn at(offset: u64) -> Position {
+        Position { file: 1, offset }
+    }
+
+    #[test]
+    fn a_command_starts_at_the_known_end_only_while_that_is_recent() {
+        let home = tempfile::tempdir().unwrap();
+        let ((barrier, grow_to), now) = (barrier(home.path()), Clock.now());
+        grow_to(100);
+        assert_eq!(barrier.start_position(now), at(100));
+        grow_to(200);
+        assert_eq!(barrier.start_position(now.after(KNOWN_END_VALID_FOR / 2)), at(100));
+        assert_eq!(barrier.start_position(now.after(KNOWN_END_VALID_FOR)), at(200));
+    }
+
+    #[tokio::test]
+    async fn a_reply_waits_for_a_commit_after_the_known_end() {
+        let home = tempfile::tempdir().unwrap();
+        let (barrier, grow_to) = barrier(home.path());
+        grow_to(100);
+        barrier.acknowledge(at(100));
+        let since = barrier.start_position(Clock.now());
+        grow_to(200);
+        let mut reply = std::pin::pin!(barrier.wait(since, None));
+        assert!(futures_util::FutureExt::now_or_never(&mut reply).is_none());
+        barrier.acknowledge(at(200));
+        reply.await;
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use quorate_api::link::{LinkError, PROTOCOL, ProxyHello, ProxyWelcome, Purpose, RefusalCode, receive, send};
 use quorate_api::preauth_limit::{PreAuthLimiter, PreAuthLimits, PreAuthPermit};
 use quorate_api::tls::{PeerName, Role, Tls, peer_name};
+use quorate_api::workers::WorkerPool;
 use quorate_model::{ClusterId, Epoch, NodeId, RouterId};
 use tokio::net::{TcpListener, TcpStream, UnixStream};
 use tokio::sync::{Semaphore, mpsc};
@@ -23,7 +24,7 @@ use super::login_policy::LoginPolicy;
 use super::passwords::Passwords;
 use super::positions::Positions;
 use super::searches::BinlogSearches;
-use super::{archive, client, failsafe, replica};
+use super::{archive, failsafe, replica};
 use crate::mariadb::feed::tune_socket;
 use crate::mariadb::machine::Event;
 use crate::mariadb::memory_tables::send_rows;
@@ -69,6 +70,8 @@ pub(crate) struct Listener {
     pub(crate) routers: Option<BTreeSet<String>>,
     pub(crate) events: mpsc::Sender<Event>,
     pub(crate) tasks: TaskTracker,
+    /// The threads that relay admitted clients.
+    pub(crate) workers: WorkerPool,
     /// Sends copies of the server's data, for rebuilds and base backups.
     pub(crate) donor: Arc<Donor>,
     /// Limits the router connections that wait for the proxy to open; see [`waiting_limit`].
@@ -154,7 +157,7 @@ impl Listener {
             return Ok(());
         };
         let server = UnixStream::connect(&self.socket).await?;
-        client::relay(stream, server, &permit, LoginPolicy::DIRECT, &self.context.durability).await
+        self.relay_on_worker(stream, server, permit, LoginPolicy::DIRECT).await
     }
 
     async fn serve(&self, mut tls: TlsStream<TcpStream>, peer: &PeerName, hello: ProxyHello) -> io::Result<()> {
@@ -192,14 +195,8 @@ impl Listener {
                 let Some((permit, server)) = admitted else {
                     return Ok(());
                 };
-                client::relay(
-                    tls,
-                    server,
-                    &permit,
-                    LoginPolicy::of(login.as_ref()),
-                    &self.context.durability,
-                )
-                .await
+                self.relay_on_worker(tls, server, permit, LoginPolicy::of(login.as_ref()))
+                    .await
             }
             Purpose::Replicate { node } => {
                 let kind = ConnectionKind::Replica { node, epoch };

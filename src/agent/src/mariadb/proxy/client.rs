@@ -5,6 +5,7 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use quorate_api::clock::Clock;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
@@ -63,7 +64,7 @@ impl Connection<'_> {
         if sent.iter().any(|command| command.unlogged) {
             self.durability.unlogged.record().await?;
         }
-        let since = self.durability.reply_barrier.start_position();
+        let since = self.durability.reply_barrier.start_position(Clock.now());
         let mut replies = self.replies();
         for command in sent.drain(..) {
             replies.expect(command.effect, command.sequence, since);
@@ -145,7 +146,7 @@ async fn forward_commands(
     let mut buffer = Buffer::new();
     loop {
         let bytes = buffer.read_append(from).await?;
-        if bytes.is_empty() || !permit.is_valid() {
+        if bytes.is_empty() || !permit.allows_command() {
             return Ok(None);
         }
         commands.requests.no_backslash_escapes = connection.replies().no_backslash_escapes;

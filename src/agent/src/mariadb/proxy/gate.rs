@@ -151,10 +151,10 @@ impl AdmissionGate {
         self.lease_deadline.store(until.as_micros(), Ordering::Release);
     }
 
-    /// Whether the lease is valid and the binlog is working. It reads the clock, so it is correct even before the state
-    /// machine has noticed an expiry.
+    /// Whether the lease is valid. It reads the clock, so it is correct even before the state machine has noticed an
+    /// expiry.
     fn leased(&self) -> bool {
-        Clock.now().as_micros() < self.lease_deadline.load(Ordering::Acquire) && self.binlog.is_enabled()
+        Clock.now().as_micros() < self.lease_deadline.load(Ordering::Acquire)
     }
 
     pub(super) fn admit(
@@ -336,8 +336,13 @@ impl ConnectionPermit {
         Some(self.gate.outdated.track(router))
     }
 
-    /// Whether data may pass at this moment.
+    /// Whether the server's data may pass at this moment. On a primary, this checks the error log for a disabled binlog.
     pub(super) fn is_valid(&self) -> bool {
+        self.allows_command() && (!self.leased || self.gate.binlog.is_enabled())
+    }
+
+    /// Whether a command may pass at this moment. Its reply is checked with [`ConnectionPermit::is_valid`].
+    pub(super) fn allows_command(&self) -> bool {
         !self.cancel.is_cancelled() && (!self.leased || self.gate.leased())
     }
 }

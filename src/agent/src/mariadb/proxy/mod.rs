@@ -24,6 +24,7 @@ mod reader;
 mod replica;
 mod requests;
 mod searches;
+mod worker;
 
 pub(crate) use accept::{Listener, waiting_limit};
 pub(crate) use gate::AdmissionGate;
@@ -31,3 +32,4 @@ pub(crate) use passwords::Passwords;
 pub(crate) use positions::Positions;
 pub(crate) use pump::Buffer;
 pub(crate) use searches::BinlogSearches;
+pub(crate) use worker::WORKER_THREADS;

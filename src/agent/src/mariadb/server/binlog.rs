@@ -1,9 +1,9 @@
 //! Watches the error log for a server that has disabled its binlog or skipped transactions.
 //!
 //! A server that cannot open its next binlog file continues without one, and confirms commits that no replica receives.
-//! It logs an error before the first of them. Rule: the proxy checks the log before it forwards any data of a primary,
-//! which is usually just an `fstat`. Once the error appears, nothing is forwarded, the data is marked as diverged, and
-//! the server is killed. Nothing is forwarded while the log is unreadable either, and if that lasts, it is treated like
+//! It logs an error before the first of them. Rule: the proxy checks the log before it forwards any reply of a primary,
+//! which is usually just an `fstat`. Once the error appears, no reply is forwarded, the data is marked as diverged, and
+//! the server is killed. No reply is forwarded while the log is unreadable either, and if that lasts, it is treated like
 //! the error. Invariant: no client sees OK for such a commit (I6 in docs/protocol.md).
 
 use std::fs::{File, OpenOptions};

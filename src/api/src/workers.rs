@@ -28,7 +28,7 @@ struct Thread {
 
 /// Counts a session on one worker thread until it is dropped.
 #[derive(Debug)]
-pub(crate) struct WorkerAssignment {
+pub struct WorkerAssignment {
     handle: Handle,
     sessions: Arc<AtomicUsize>,
 }
@@ -44,7 +44,7 @@ impl WorkerPool {
     }
 
     /// Assigns a session to the thread with the fewest. Returns `None` if there is no thread.
-    pub(crate) fn assign(&self) -> Option<WorkerAssignment> {
+    pub fn assign(&self) -> Option<WorkerAssignment> {
         let thread = self
             .threads
             .iter()
@@ -93,7 +93,7 @@ impl Thread {
 
 impl WorkerAssignment {
     /// The runtime to serve the session on.
-    pub(crate) const fn handle(&self) -> &Handle {
+    pub const fn handle(&self) -> &Handle {
         &self.handle
     }
 }
