@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 
 use super::cost::Plan;
+use super::haproxy::Haproxy;
 use super::load::{Load, Mode};
 use super::path::{Path, PathName};
 use super::stage::Stage;
@@ -15,7 +16,8 @@ use crate::bench::{Figure, Unit};
 const CATCH_UP_MAX: Duration = Duration::from_secs(60);
 
 /// Throughput and p99 of `oltp_read_write` through the router, divided by those on the Unix socket of the same primary.
-/// Commits wait for a replica on both paths.
+/// The baseline for two hops is two HAProxies with TLS between them, in front of that socket. Commits wait for a replica
+/// on every path.
 ///
 /// # Errors
 /// If sysbench fails, or the replicas do not catch up.
@@ -30,6 +32,9 @@ pub fn read_write_cost(stage: &Stage<'_>, plan: &Plan, progress: impl Fn(&str)) 
         socket: Some(node.socket.clone()),
         ..Path::to(PathName::Direct, &node.direct, None)?
     };
+    let folder = tempfile::tempdir()?;
+    let haproxies = Haproxy::start_with_tls(folder.path(), &format!("unix@{}", node.socket.display()))?;
+    let chained = Path::to(PathName::HaproxyTls, &haproxies.address, None)?;
     let mut figures = Vec::new();
     for &connections in &plan.connections {
         let run = |path| {
@@ -45,25 +50,27 @@ pub fn read_write_cost(stage: &Stage<'_>, plan: &Plan, progress: impl Fn(&str)) 
                 plan.seconds,
             )
         };
-        let (mut throughput, mut p99) = (Vec::new(), Vec::new());
+        let (mut throughput, mut p99, mut to_peer) = (Vec::new(), Vec::new(), Vec::new());
         for round in 0..plan.rounds {
-            let (ours, direct) = if round % 2 == 0 {
-                (run(&routed)?, run(&socket)?)
-            } else {
-                let direct = run(&socket)?;
-                (run(&routed)?, direct)
-            };
+            let mut order = [&routed, &socket, &chained];
+            order.rotate_left(round % 3);
+            let mut results = [run(order[0])?, run(order[1])?, run(order[2])?];
+            results.rotate_right(round % 3);
+            let [ours, direct, peer] = results;
             progress(&format!(
-                "  {connections} conn: router {} queries, p99 {} ms; socket {} queries, p99 {} ms",
-                ours.queries, ours.p99_ms, direct.queries, direct.p99_ms
+                "  {connections} conn: router {} queries, p99 {} ms; socket {} queries, p99 {} ms; haproxy {} queries",
+                ours.queries, ours.p99_ms, direct.queries, direct.p99_ms, peer.queries
             ));
             throughput.push(ours.queries / direct.queries);
             p99.push(ours.p99_ms / direct.p99_ms);
+            to_peer.push(ours.queries / peer.queries);
         }
         for (measure, ratios) in [("throughput", throughput), ("p99", p99)] {
             let name = format!("read write, {connections} conn: router and agent / socket, {measure}");
             figures.extend(Figure::of(&name, Unit::Ratio, ratios, &[]));
         }
+        let name = format!("read write, {connections} conn: router and agent / two haproxies, throughput");
+        figures.extend(Figure::of(&name, Unit::Ratio, to_peer, &[]).map(|ratio| ratio.at_least("p50", 1.0)));
     }
     Ok(figures)
 }
