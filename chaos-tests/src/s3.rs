@@ -57,7 +57,10 @@ impl Client {
     pub fn upload_signing(&self, key: &str, body: Vec<u8>, (name, value): (&str, &str)) -> RequestBuilder {
         let mut action = self.bucket.put_object(self.key(), key);
         action.headers_mut().insert(name, value);
-        self.http.put(action.sign(SIGNED_FOR)).header(name, value).body(body)
+        self.http
+            .put(action.sign(SIGNED_FOR))
+            .header(name, value.as_bytes())
+            .body(body)
     }
 
     /// Uploads an object.
@@ -78,7 +81,7 @@ impl Client {
         let (name, source) = ("x-amz-copy-source", format!("{}/{from}", self.bucket.name()));
         let mut action = self.bucket.put_object(self.key(), to);
         action.headers_mut().insert(name, source.clone());
-        self.http.put(action.sign(SIGNED_FOR)).header(name, source)
+        self.http.put(action.sign(SIGNED_FOR)).header(name, source.as_bytes())
     }
 
     /// Deletes one version of an object permanently.
@@ -216,9 +219,9 @@ impl Client {
         };
         let url = self.signed_with(signed, self.bucket.object_url(key), query, headers)?;
         let request = self.http.request(method, url);
-        Ok(headers
-            .iter()
-            .fold(request, |request, (name, value)| request.header(*name, *value)))
+        Ok(headers.iter().fold(request, |request, (name, value)| {
+            request.header(*name, value.as_bytes())
+        }))
     }
 
     /// Uploads an object as a multipart upload of one part, so that its `ETag` is not its MD5.

@@ -244,7 +244,7 @@ mod tests {
     #[test]
     fn a_self_copy_is_recognized_in_any_spelling() {
         for (source, expected) in [("b/ü k", true), ("/b%2F%C3%BC%20k?versionId=7", true), ("c/ü k", false)] {
-            let request = Request::put("/b/%C3%BC%20k").header(COPY_SOURCE, source);
+            let request = Request::put("/b/%C3%BC%20k").header(COPY_SOURCE, source.as_bytes());
             let request = request.header("x-amz-tagging-directive", "REPLACE").body(()).unwrap();
             assert_eq!(
                 is_self_copy(&RequestInfo::new(request.into_parts().0)),

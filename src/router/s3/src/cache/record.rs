@@ -130,7 +130,7 @@ impl CacheEntry {
     pub(super) fn headers(&self) -> HeaderMap {
         let pairs = self.headers.iter().filter_map(|(name, value)| {
             let name = HeaderName::from_bytes(name.as_bytes()).ok()?;
-            Some((name, HeaderValue::from_str(value).ok()?))
+            Some((name, HeaderValue::from_bytes(value.as_bytes()).ok()?))
         });
         pairs.collect()
     }
@@ -163,6 +163,13 @@ impl CacheEntry {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn metadata_that_is_not_ascii_is_kept() {
+        let response = http::Response::builder().header("x-amz-meta-note", "größe".as_bytes());
+        let (head, ()) = response.body(()).unwrap().into_parts();
+        assert_eq!(CacheEntry::of(String::new(), &head, 0).unwrap().headers(), head.headers);
+    }
 
     #[test]
     fn an_entry_of_an_earlier_release_loads_as_unverified() {
