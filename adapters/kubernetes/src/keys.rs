@@ -89,7 +89,8 @@ mod tests {
 
     #[test]
     fn only_a_present_token_of_a_pod_for_this_audience_from_this_cluster_counts() {
-        let key = || EncodingKey::from_ec_der(rcgen::KeyPair::generate().unwrap().serialized_der());
+        let pair = || rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+        let key = || EncodingKey::from_ec_der(pair().serialized_der());
         let (ours, foreign, now) = (key(), key(), get_current_timestamp());
         let mut public = Jwk::from_encoding_key(&ours, Algorithm::ES256).unwrap();
         public.common.key_id = Some("one".to_owned());

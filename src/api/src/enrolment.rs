@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::PathBuf;
 
-use rcgen::{CertificateParams, KeyPair};
+use rcgen::CertificateParams;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -77,7 +77,7 @@ impl Enrolment {
             subject: "a router".to_owned(),
             source,
         };
-        let key = KeyPair::generate().map_err(failed)?;
+        let key = crate::pki::generate_key().map_err(failed)?;
         let request = CertificateParams::default().serialize_request(&key).map_err(failed)?;
         let request = RouterCertificateRequest {
             cluster: cluster.to_owned(),

@@ -122,7 +122,7 @@ impl Authority {
             subject: name.to_owned(),
             source,
         };
-        let key = KeyPair::generate().map_err(failed)?;
+        let key = generate_key().map_err(failed)?;
         let (params, validity_period) = root(name, &key);
         let cert = params.self_signed(&key).map_err(failed)?;
         make_folder(dir)?;
@@ -200,7 +200,7 @@ impl Authority {
         let mut params = leaf(role, name, &self.clusters, hosts).map_err(failed)?;
         let life = validity_period(self.days, self.expires_at);
         set_validity(&mut params, life);
-        let key = KeyPair::generate().map_err(failed)?;
+        let key = generate_key().map_err(failed)?;
         let cert = params.signed_by(&key, &self.issuer).map_err(failed)?;
         let unusable = |error: TlsError| PkiError::Unusable {
             path: self.dir.clone(),
@@ -227,6 +227,15 @@ pub fn is_outdated(validity_period: Validity, now: UnixMillis) -> bool {
     // Validity starts at the beginning of the day before issuance.
     validity_period.age(now) != Age::NotDue
         || (validity_period.not_after.saturating_sub(validity_period.not_before) + 1) / DAY_S == FORMER_DAYS + 1
+}
+
+/// Generates a P-256 key. The default of `rcgen` is P-384, whose handshakes cost several times as much; routers make
+/// hundreds of them in a failover.
+///
+/// # Errors
+/// If the system has no random numbers.
+pub fn generate_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
 
 /// The names and key usages of a component's certificate.
@@ -311,7 +320,7 @@ mod tests {
 
     /// A certificate's subject and authority key identifiers.
     fn key_identifiers(file: &Path) -> (Option<Vec<u8>>, Option<Vec<u8>>) {
-        let (_, pem) = parse_x509_pem(&std::fs::read(file).unwrap()).unwrap();
+        let (_, pem) = parse_x509_pem(&fs::read(file).unwrap()).unwrap();
         let (mut subject, mut authority) = (None, None);
         for extension in pem.parse_x509().unwrap().extensions() {
             match extension.parsed_extension() {

@@ -41,7 +41,7 @@ impl RouterAuthority {
             subject: ROUTERS_CERT.to_owned(),
             source,
         };
-        let key = KeyPair::generate().map_err(failed)?;
+        let key = super::generate_key().map_err(failed)?;
         let (mut params, _) = root("Quorate routers", &key);
         params.name_constraints = Some(NameConstraints {
             permitted_subtrees: [Role::Router.dns_suffix(), CLUSTERS]

@@ -56,10 +56,11 @@ impl ClientTls {
 
     /// Generates a certificate that lasts as long as the process.
     pub fn self_signed() -> Result<Self, Box<dyn std::error::Error>> {
-        let generated = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
-        let certificate = generated.cert.der().clone();
+        let key = quorate_api::pki::generate_key()?;
+        let params = rcgen::CertificateParams::new(["localhost".to_owned()])?;
+        let certificate = params.self_signed(&key)?.der().clone();
         let fingerprint = Sha256::digest(&certificate).into();
-        let key = PrivateKeyDer::Pkcs8(generated.signing_key.serialize_der().into());
+        let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
         let mut config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
