@@ -3,8 +3,8 @@
 #
 #   scripts/build-release.sh 419b4bb8
 #
-# The binary is cached as releases/COMMIT/quorate in the target directory. Third-party crates are
-# shared with `make test` and between releases; the project's own crates never are.
+# The binary is cached as releases/COMMIT/quorate in the target directory. Third-party crates of the
+# same version are shared with `make test` and between releases; the project's own crates never are.
 set -euo pipefail
 
 fail() {
@@ -55,7 +55,7 @@ awk '/^\[/ { keep = !/^\[profile\./ } keep' Cargo.toml >Cargo.toml.new
 mv Cargo.toml.new Cargo.toml
 sed -n '/^\[profile\./,$p' "$root/Cargo.toml" >>Cargo.toml
 
-echo "build-release: building $commit; the first build takes about five minutes on two cores" >&2
+echo "build-release: building $commit; the first build takes about ten minutes on two cores" >&2
 # Only intermediate artifacts go to the shared directory, so debug/quorate there is left untouched.
 # The git ceiling keeps a build script from reporting the commit of the enclosing checkout.
 AWS_LC_SYS_NO_JITTER_ENTROPY=1 \

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use quorate_testkit::profile_dir;
 
 /// Of Maven, what gets a package; pinned as the packages are.
 const COPY: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy";
@@ -26,11 +27,9 @@ pub struct Clients {
 impl Clients {
     /// `sources`: the folder with a folder for each language. `name`: what they speak to, for example `redis`.
     pub fn new(sources: &Path, name: &str) -> Result<Self> {
-        let own = std::env::current_exe()?;
-        let target = own.ancestors().nth(3).context("no target folder")?;
         Ok(Self {
             sources: sources.to_owned(),
-            place: target.join("clients").join(name),
+            place: profile_dir()?.with_file_name("clients").join(name),
         })
     }
 

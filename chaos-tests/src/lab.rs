@@ -64,11 +64,7 @@ pub fn binary() -> Result<PathBuf> {
     if let Some(chosen) = std::env::var_os("QUORATE_BINARY") {
         return Ok(chosen.into());
     }
-    let own = std::env::current_exe()?;
-    // Tests are in a folder `deps` beside it.
-    let mut folders = own.ancestors().skip(1);
-    let folder = folders.find(|folder| !folder.ends_with("deps"));
-    Ok(folder.context("this program has no folder")?.join("quorate"))
+    Ok(quorate_testkit::profile_dir()?.join("quorate"))
 }
 
 /// The `quorate` of an earlier release, which `make test-upgrade` builds.

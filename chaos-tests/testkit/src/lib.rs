@@ -3,6 +3,7 @@
 //! ```text
 //!   ports          TCP ports that no other test gets
 //!   scratch        temporary directories, on tmpfs where possible
+//!   profile        Cargo's output directory, which has the programs under test
 //!   template       directories that are built once and cached between runs
 //!   disk           a file system that can lose power
 //!   faulty_disk    a disk that can fail reads
@@ -19,6 +20,7 @@ mod fuse;
 mod mariadb;
 mod ports;
 mod prerequisite;
+mod profile;
 mod rng;
 mod router;
 mod scratch;
@@ -29,6 +31,7 @@ pub use faulty_disk::FaultyDisk;
 pub use mariadb::{Mariadb, mariadb_template};
 pub use ports::{free_address, free_port, free_port_at, free_port_block};
 pub use prerequisite::{program, require_root};
+pub use profile::profile_dir;
 pub use rng::Rng;
 pub use router::minimal_router_config;
 pub use scratch::scratch;

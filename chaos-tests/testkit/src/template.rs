@@ -7,15 +7,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 
+use crate::profile::profile_dir;
 use crate::scratch::scratch;
 
 /// The template `name`, which `build` creates in an empty directory unless it is cached. It is rebuilt when one of the files in
 /// `inputs` changes. Callers must not modify it.
 pub(crate) fn template(name: &str, inputs: &[PathBuf], build: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
-    let executable = std::env::current_exe()?;
-    // Test executables are in `target/PROFILE/deps`.
-    let profile = executable.ancestors().nth(2).context("no target directory")?;
-    cached(&profile.join("templates").join(name), inputs, build)
+    cached(&profile_dir()?.join("templates").join(name), inputs, build)
         .with_context(|| format!("cannot build template {name}"))
 }
 

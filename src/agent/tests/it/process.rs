@@ -30,11 +30,7 @@ impl Process {
     }
 
     fn program() -> PathBuf {
-        std::env::current_exe()
-            .unwrap()
-            .parent()
-            .unwrap()
-            .join("../examples/agent")
+        quorate_testkit::profile_dir().unwrap().join("examples/agent")
     }
 
     fn write(cluster: &Cluster, config: &Config) -> PathBuf {
