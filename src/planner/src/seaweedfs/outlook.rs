@@ -80,18 +80,23 @@ fn unwritable(topology: &Topology, policies: &Policies, buckets: &BTreeSet<&str>
 }
 
 /// The host of each volume with data whose copies are all on one, and whether its replication is one copy.
+///
+/// A copy counts even if it looks empty: each server reports its sizes at its own heartbeat, seconds after the others.
 fn on_one_host<'a>(topology: &Topology, hosts: &BTreeMap<&str, &'a str>) -> impl Iterator<Item = (&'a str, bool)> {
-    let mut found: BTreeMap<VolumeId, Option<(&str, bool)>> = BTreeMap::new();
+    let mut found: BTreeMap<VolumeId, (bool, Option<(&str, bool)>)> = BTreeMap::new();
     for (address, server) in &topology.servers {
         let host = hosts.get(address.as_str()).copied();
-        for (id, copy) in server.volumes.iter().filter(|(_, it)| it.size > EMPTY_VOLUME_BYTES) {
-            let only = found
+        for (id, copy) in server.volumes.iter() {
+            let (has_data, only) = found
                 .entry(*id)
-                .or_insert_with(|| host.zip(Some(copy.placement.copies() == 1)));
+                .or_insert_with(|| (false, host.zip(Some(copy.placement.copies() == 1))));
+            *has_data |= copy.size > EMPTY_VOLUME_BYTES;
             only.take_if(|(first, _)| Some(*first) != host);
         }
     }
-    found.into_values().flatten()
+    found
+        .into_values()
+        .filter_map(|(has_data, only)| only.filter(|_| has_data))
 }
 
 #[cfg(test)]
@@ -131,6 +136,24 @@ mod tests {
         assert_eq!(lost(predicted(1, "ab", 1)["db1"]), (1, 0));
         assert_eq!(lost(predicted(0, "a", 1)["db1"]), (1, 1));
         assert!(predicted(1, "ac", 1).values().all(|it| *it == Outlook::default()));
+    }
+
+    #[test]
+    fn a_copy_whose_first_write_is_not_reported_yet_counts() {
+        let hosts = BTreeMap::from([("a", "db1"), ("c", "db2")]);
+        let mut topology = Topology::default();
+        for (address, size) in [("a", 1 << 20), ("c", EMPTY_VOLUME_BYTES)] {
+            let copy = Volume {
+                placement: Placement::from_number(1),
+                size,
+                ..Volume::default()
+            };
+            let server = topology.servers.entry(address.to_owned()).or_default();
+            server.volumes.insert(1, copy);
+        }
+        assert_eq!(on_one_host(&topology, &hosts).count(), 0);
+        topology.servers.remove("c");
+        assert_eq!(Vec::from_iter(on_one_host(&topology, &hosts)), [("db1", false)]);
     }
 
     #[test]
