@@ -122,10 +122,10 @@ pub(super) fn check_report(site: &Site, load: &Load, begun: Moment) -> Result<Ve
             .flat_map(|it| &it.outages);
         let listed = listed.map(|it| moment(it.start_unix_ms)..moment(it.start_unix_ms + it.length_ms));
         let seen = writers(load, engine).flat_map(|writer| outages(&writer.attempts()));
-        let is_recent = |it: &Range<Moment>| it.end > begun;
+        let since_begun = |it: Range<Moment>| (it.end > begun).then(|| it.start.max(begun)..it.end);
         let (seen, listed) = (
-            Vec::from_iter(seen.filter(is_recent)),
-            Vec::from_iter(listed.filter(is_recent)),
+            Vec::from_iter(seen.filter_map(since_begun)),
+            Vec::from_iter(listed.filter_map(since_begun)),
         );
         errors.extend(report_errors(&seen, &listed).into_iter().map(|(at, seen, listed)| {
             let at = at.since(begun);
