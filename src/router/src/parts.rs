@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::ArcSwap;
 use quorate_api::ProcessInfo;
 use quorate_api::clock::Clock;
+use quorate_api::rest::EngineView;
 use quorate_api::restart::Restart;
 use quorate_api::s3::ListingFault;
 use quorate_api::tls::Tls;
@@ -126,6 +127,7 @@ impl Components {
         let (tables, for_driver) = mpsc::channel(TABLES_MAX);
         let routes = RoutePublisher::new(Clock.now());
         let live: LiveConfig = Arc::new(ArcSwap::from_pointee(config.clone()));
+        let outcomes = Arc::new(Outcomes::default());
         let components = Self {
             clock: Clock,
             metrics: Arc::new(metrics),
@@ -140,12 +142,13 @@ impl Components {
                 dial_failures: Arc::default(),
                 refusals: Arc::default(),
                 closed: Arc::default(),
+                outcomes: outcomes.recorder(EngineView::Mariadb, &[]),
             }),
             identity: tls.clone(),
             accounts: OnceLock::new(),
             login_fault: watch::Sender::default(),
             listing_faults: watch::Sender::default(),
-            outcomes: Arc::default(),
+            outcomes,
             tasks: TaskTracker::new(),
             exclusive_tasks: TaskTracker::new(),
             exclusive_stop: stop.child_token(),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorate_api::clients::{CLUSTERS_MAX, ClusterReport, FAULT_INTERVAL, QUIET_INTERVAL, Report};
+use quorate_api::clients::{CLUSTERS_MAX, ClusterReport, Delay, FAULT_INTERVAL, QUIET_INTERVAL, Report};
 use quorate_api::rest::EngineView;
 use quorate_model::{Moment, RouterId};
 
@@ -85,6 +85,15 @@ impl ClientReports {
 }
 
 impl Received {
+    /// The reported delay, relative to `now`.
+    pub(crate) fn delay(&self, now: Moment) -> Option<Delay> {
+        let age_ms = u64::try_from(now.since(self.at).as_millis()).ok()?;
+        self.report.delay.map(|it| Delay {
+            began_ms_ago: it.began_ms_ago.saturating_add(age_ms),
+            ended_ms_ago: it.ended_ms_ago.saturating_add(age_ms),
+        })
+    }
+
     /// Whether the report is about the cluster whose servers have these addresses.
     pub(crate) fn is_about(&self, addresses: &BTreeSet<&str>) -> bool {
         let mut named = self.report.addresses.iter().chain(&self.report.failing);

@@ -4,16 +4,19 @@
 //! login or a bad request. Every call takes a lock, so none belongs on the path of a request that succeeds.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-pub use quorate_api::clients::LONG_WAIT;
-use quorate_api::clients::{CLUSTERS_MAX, ClusterReport, SERVERS_MAX};
+use quorate_api::clients::{CLUSTERS_MAX, ClusterReport, Delay, SERVERS_MAX};
+pub use quorate_api::clients::{DELAY_MIN, LONG_WAIT};
 use quorate_api::rest::EngineView;
 use quorate_model::Moment;
 
 /// A failure, a long wait or the result of a probe is reported for this long.
 const CURRENT_FOR: Duration = Duration::from_millis(2500);
+/// Waits belong to one delay if no more than this lies between them.
+const SAME_DELAY: Duration = Duration::from_millis(500);
 /// A server is unreachable once all probes have failed for this long.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(4);
 /// The addresses with which a report identifies its cluster.
@@ -37,6 +40,7 @@ pub struct Recorder {
 struct Recent {
     failed_at: Option<Moment>,
     waited_at: Option<Moment>,
+    delay: Option<Range<Moment>>,
     /// The last failure or long wait at each server.
     failing: BTreeMap<String, Moment>,
     probes: BTreeMap<String, Probe>,
@@ -58,10 +62,13 @@ impl Outcomes {
         recorder
     }
 
-    /// The reports of all recorders.
+    /// The reports of all recorders. MariaDB's comes last, and only with a fault, because routers report on it anyway.
     pub fn reports(&self, now: Moment) -> Vec<ClusterReport> {
         let recorders = locked(&self.0);
-        recorders.iter().take(CLUSTERS_MAX).map(|it| it.report(now)).collect()
+        let reports = recorders.iter().map(|it| it.report(now));
+        let (sql, others): (Vec<_>, Vec<_>) = reports.partition(|it| it.engine == EngineView::Mariadb);
+        let sql = sql.into_iter().filter(ClusterReport::has_fault);
+        others.into_iter().chain(sql).take(CLUSTERS_MAX).collect()
     }
 }
 
@@ -88,6 +95,16 @@ impl Recorder {
         let mut recent = locked(&self.recent);
         recent.waited_at = Some(now);
         recent.blame(server, now);
+    }
+
+    /// A request has waited for the tier from `since` until now. Waits under [`DELAY_MIN`] are ignored, without a lock.
+    pub fn delayed(&self, since: Moment, now: Moment) {
+        if now.since(since) < DELAY_MIN {
+            return;
+        }
+        let delay = &mut locked(&self.recent).delay;
+        let same = delay.take().filter(|last| since.since(last.end) <= SAME_DELAY);
+        *delay = Some(same.map_or(since..now, |last| last.start.min(since)..last.end.max(now)));
     }
 
     /// A periodic probe of `server` has ended.
@@ -117,12 +134,18 @@ impl Recorder {
             let since = probe.failing_since;
             since.is_some_and(|since| probe.at.since(since) >= UNREACHABLE_AFTER)
         });
+        let ms_ago = |at| u64::try_from(now.since(at).as_millis()).unwrap_or(u64::MAX);
+        let delay = recent.delay.as_ref().filter(|it| is_current(it.end, now));
         let probed = recent.probes.keys().take(ADDRESSES_MAX);
         ClusterReport {
             engine: self.engine,
             addresses: self.configured.iter().chain(probed).cloned().collect(),
             has_failures: recent.failed_at.is_some_and(|at| is_current(at, now)),
             has_long_waits: recent.waited_at.is_some_and(|at| is_current(at, now)),
+            delay: delay.map(|it| Delay {
+                began_ms_ago: ms_ago(it.start),
+                ended_ms_ago: ms_ago(it.end),
+            }),
             failing: recent.failing.keys().cloned().collect(),
             reachable: recent.servers(|probe| !unreachable.is_empty() && probe.failing_since.is_none()),
             unreachable,
@@ -191,5 +214,38 @@ mod tests {
         // The router itself was frozen in between.
         recorder.probed("a:1", false, at(20));
         assert!(!recorder.report(at(20)).has_fault());
+    }
+
+    #[test]
+    fn waits_of_over_a_second_are_reported_as_one_delay_and_leave_the_health_alone() {
+        let (recorder, at) = (Recorder::new(EngineView::Redis, &[]), |ms: u64| {
+            Moment::from_micros(ms * 1000)
+        });
+        let delay = |now| {
+            recorder
+                .report(at(now))
+                .delay
+                .map(|it| (it.began_ms_ago, it.ended_ms_ago))
+        };
+        recorder.delayed(at(1000), at(1900));
+        assert_eq!(delay(2000), None);
+        recorder.delayed(at(2000), at(5000));
+        recorder.delayed(at(5100), at(7000));
+        assert_eq!(delay(7500), Some((5500, 500)));
+        assert!(!recorder.report(at(7500)).affects_clients());
+        assert_eq!(delay(10_000), None);
+        recorder.delayed(at(9000), at(10_500));
+        assert_eq!(delay(10_500), Some((1500, 0)));
+    }
+
+    #[test]
+    fn mariadb_is_reported_last_and_only_with_a_delay() {
+        let outcomes = Outcomes::default();
+        let sql = outcomes.recorder(EngineView::Mariadb, &[]);
+        outcomes.recorder(EngineView::Redis, &[]);
+        let engines = || Vec::from_iter(outcomes.reports(at(12)).iter().map(|it| it.engine));
+        assert_eq!(engines(), [EngineView::Redis]);
+        sql.delayed(at(0), at(12));
+        assert_eq!(engines(), [EngineView::Redis, EngineView::Mariadb]);
     }
 }

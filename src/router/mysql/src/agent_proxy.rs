@@ -17,6 +17,7 @@ use quorate_model::mariadb::Endpoint;
 use quorate_model::{ClusterId, Epoch, RouterId};
 use quorate_router_core::config::LiveConfig;
 use quorate_router_core::metrics::ProxyFailure;
+use quorate_router_core::outcomes::Recorder;
 use quorate_router_core::route::{Access, Route, why_refused};
 use quorate_router_core::socket;
 use rustix::net::{RecvFlags, recv};
@@ -53,6 +54,8 @@ pub struct RouterIdentity {
     pub refusals: Arc<DialFailures>,
     /// Records proxies that respond but are not open for clients.
     pub closed: Arc<DialFailures>,
+    /// Records how long clients have waited for a primary that does not answer this router.
+    pub outcomes: Arc<Recorder>,
 }
 
 /// The purpose of a connection.

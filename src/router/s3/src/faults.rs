@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::pending;
 use quorate_api::clock::Clock;
 use quorate_model::Moment;
-use quorate_router_core::outcomes::{LONG_WAIT, Recorder};
+use quorate_router_core::outcomes::{DELAY_MIN, LONG_WAIT, Recorder};
 use tokio::time::sleep;
 
 use super::gateways::Gateway;
@@ -17,8 +17,8 @@ use super::race::HedgedRequest;
 use super::request::{Kind, RequestInfo};
 use super::sse;
 
-/// The interval between reports of a request that is still waiting.
-const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between reports of a request that is still waiting. The length of a delay is exact to this.
+const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Records the faults of one cluster.
 #[derive(Debug, Clone, Copy)]
@@ -38,7 +38,7 @@ impl Faults<'_> {
         tokio::select! {
             biased;
             result = work => result,
-            never = self.report_long_wait(Duration::ZERO) => never,
+            never = self.report_wait(Duration::ZERO, DELAY_MIN) => never,
         }
     }
 
@@ -53,10 +53,16 @@ impl Faults<'_> {
         result
     }
 
-    async fn report_long_wait(self, waited: Duration) -> ! {
-        sleep(LONG_WAIT.saturating_sub(waited)).await;
+    /// Reports a request that has already `waited`, once its wait has reached `overdue_after`.
+    async fn report_wait(self, waited: Duration, overdue_after: Duration) -> ! {
+        let since = Clock.now().before(waited);
+        sleep(overdue_after.saturating_sub(waited)).await;
         loop {
-            self.record(Recorder::waiting);
+            let now = Clock.now();
+            self.recorder.delayed(since, now);
+            if now.since(since) >= LONG_WAIT {
+                self.record(Recorder::waiting);
+            }
             sleep(REPORT_INTERVAL).await;
         }
     }
@@ -76,13 +82,14 @@ impl HedgedRequest<'_> {
         if may_take_long(self.request_info) || sse::is_requested(self.request_info) {
             pending::<!>().await;
         }
-        let mut waited = self.request_info.checked_in.get().copied().unwrap_or_default();
+        let faults = self.gateways.faults();
         if let Some(upload) = self.upload.filter(|upload| upload.in_memory().is_none()) {
-            // The checks ran while the client was still sending.
-            waited = Duration::ZERO;
             upload.is_replayable().await;
+            // The checks ran while the client was still sending. A healthy store may need over a second for a large body.
+            faults.report_wait(Duration::ZERO, LONG_WAIT).await;
         }
-        self.gateways.faults().report_long_wait(waited).await
+        let waited = self.request_info.checked_in.get().copied().unwrap_or_default();
+        faults.report_wait(waited, DELAY_MIN).await
     }
 
     /// Reports a request that [may take long](may_take_long), if it is overdue and must be retried.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_api::rest::{
-    ClusterStatus, ClusterSummary, Health, InferenceStatus, NodeStateView, PhaseView, Service, StatusView,
+    ClusterStatus, ClusterSummary, Health, InferenceStatus, NodeStateView, PhaseView, RouterStatus, Service, StatusView,
 };
 
 use crate::site::is_reporting;
@@ -52,6 +52,7 @@ pub(crate) fn readings(status: &StatusView, unix_ms: u64) -> BTreeMap<Service, R
         Some(store @ (Reading::Silent(_) | Reading::Fails(_))) if status.clusters.len() == 1 => own.max(store.clone()),
         _ => own,
     });
+    let sql = sql.max(status.clusters.iter().filter_map(held_sql).max());
     let all = [sql, redis, s3, status.inference.as_ref().map(inference)];
     let all = Service::FOR_CLIENTS.into_iter().zip(all);
     all.filter_map(|(service, reading)| Some((service, reading?))).collect()
@@ -80,15 +81,19 @@ fn sql(cluster: &ClusterStatus) -> Reading {
     let Some(age_ms) = primary.age_ms.filter(|ms| *ms <= SILENCE_MAX_MS) else {
         return Reading::Silent(described("the primary does not answer"));
     };
-    let is_held = |it: &quorate_api::rest::RouterStatus| it.waiting_connections > Some(0) && it.silent_ms < Some(1500);
-    // Routers report that they hold clients for a moment after each change of primary.
-    if cluster.phase_ms > 3 * SILENCE_MAX_MS && routers().any(is_held) {
-        return Reading::Fails(described("clients wait at a router"));
-    }
     Reading::Works {
         age_ms,
         for_ms: Some(cluster.phase_ms),
     }
+}
+
+/// The reading if a router holds clients although the primary is open. Other routers may serve theirs.
+fn held_sql(cluster: &ClusterStatus) -> Option<Reading> {
+    let is_held = |it: &RouterStatus| is_reporting(it) && it.waiting_connections > Some(0) && it.silent_ms < Some(1500);
+    // Routers report that they hold clients for a moment after each change of primary.
+    let is_settled = matches!(sql(cluster), Reading::Works { .. }) && cluster.phase_ms > 3 * SILENCE_MAX_MS;
+    (is_settled && cluster.routers.iter().any(is_held))
+        .then(|| Reading::Fails(format!("MariaDB {}: clients wait at a router", cluster.name)))
 }
 
 fn inference(status: &InferenceStatus) -> Reading {

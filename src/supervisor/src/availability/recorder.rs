@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_api::clients::Delay;
 use quorate_api::records::{Cause, Verdict};
 use quorate_api::rest::Service;
 
@@ -25,6 +26,7 @@ const LONG_WAIT_MS: u64 = quorate_api::clients::LONG_WAIT.as_secs() * 1000;
 /// The longest time before a start that counts as down. It limits the harm of a wrong clock.
 const OFF_MAX_MS: u64 = 31 * 86_400_000;
 const CAUSE_CHARS_MAX: usize = 160;
+const WAITS: &str = "requests wait at a router";
 
 /// One observation of all services. Times are in milliseconds since 1970.
 #[derive(Debug, Clone, Default)]
@@ -38,6 +40,8 @@ pub(crate) struct Sample {
     pub(crate) is_leader: bool,
     pub(crate) readings: BTreeMap<Service, Reading>,
     pub(crate) complaints: BTreeMap<Service, Complaint>,
+    /// The times in which the routers have seen requests wait.
+    pub(crate) delays: Vec<(Service, Delay)>,
     /// Names the hosts that are down.
     pub(crate) host_cause: Option<String>,
 }
@@ -81,6 +85,7 @@ impl Recorder {
             }
             track.record_reading(timeline, service, reading, sample);
             track.record_complaint(timeline, service, sample);
+            record_delays(timeline, service, sample);
         }
         if sample.has_quorum && sample.host_cause != self.host_cause {
             self.host_cause.clone_from(&sample.host_cause);
@@ -91,13 +96,32 @@ impl Recorder {
     }
 }
 
-/// A failover can be over before its host is known to be down. This gives the latest outages that cause.
+/// Adds the waits that routers have measured. A longer one than [`DOWN_BRIDGE_MS`] has been added while it lasted.
+fn record_delays(timeline: &mut Timeline, service: Service, sample: &Sample) {
+    for (_, delay) in sample.delays.iter().filter(|(of, _)| *of == service) {
+        let at = |ms_ago: u64| sample.now.saturating_sub(ms_ago.min(DOWN_BRIDGE_MS));
+        let time = at(delay.began_ms_ago)..at(delay.ended_ms_ago);
+        timeline.add(service, time, &routers_verdict(sample, WAITS));
+    }
+}
+
+fn routers_verdict(sample: &Sample, symptom: &str) -> Verdict {
+    let cause = cause(sample, symptom);
+    if sample.has_quorum {
+        Verdict::Down(cause)
+    } else {
+        Verdict::Suspected(cause)
+    }
+}
+
+/// A failover can be over before its host is known to be down. This gives the latest outages that cause, except one that
+/// began long before and is over.
 fn blame_hosts(timeline: &mut Timeline, sample: &Sample) {
     let since = sample.now.saturating_sub(DOWN_BRIDGE_MS);
     for &service in sample.readings.keys() {
         let recent = timeline
             .spans(service, since..sample.now)
-            .filter(|span| span.to > since);
+            .filter(|span| span.from > since || span.to + UP_BRIDGE_MS > sample.now);
         for span in Vec::from_iter(recent.cloned()) {
             let verdict = match span.verdict {
                 Verdict::Suspected(_) => Verdict::Suspected(cause(sample, "")),
@@ -165,7 +189,7 @@ impl Track {
         };
         let (waited_ms, symptom) = match complaint {
             Complaint::Failures => (0, "requests fail at a router"),
-            Complaint::LongWaits => (LONG_WAIT_MS, "requests wait at a router"),
+            Complaint::LongWaits => (LONG_WAIT_MS, WAITS),
         };
         let continued = self
             .complained_until
@@ -176,13 +200,7 @@ impl Track {
             None => sample.now,
             Some(at) => at.max(sample.now.saturating_sub(COMPLAINT_LINGERS_MS)),
         };
-        let cause = cause(sample, symptom);
-        let verdict = if sample.has_quorum {
-            Verdict::Down(cause)
-        } else {
-            Verdict::Suspected(cause)
-        };
-        timeline.add(service, from..until, &verdict);
+        timeline.add(service, from..until, &routers_verdict(sample, symptom));
         self.complained_until = Some(until);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use quorate_api::clients::Delay;
 use quorate_api::records::{Cause, Verdict};
 use quorate_api::rest::{Service, ServiceAvailability};
 use quorate_testkit::Rng;
@@ -86,6 +87,24 @@ fn an_outage_starts_at_the_last_good_reading_and_names_the_host() {
 }
 
 #[test]
+fn a_wait_that_only_a_router_sees_has_the_length_that_it_measured() {
+    let mut timeline = Timeline::default();
+    run(&mut timeline, 0..100, |second, sample| {
+        // Writes wait for a lost replica from 20 s to 28.2 s, while the masters answer the supervisors.
+        if (22..31).contains(&second) {
+            let ms_since = |ms: u64| sample.now.saturating_sub(START + ms);
+            let delay = Delay {
+                began_ms_ago: ms_since(20_000),
+                ended_ms_ago: ms_since(28_200),
+            };
+            sample.delays.push((Service::Redis, delay));
+        }
+        WORKS
+    });
+    assert_eq!(outages(&reported(&timeline, 100)), [(20_000, 8200)]);
+}
+
+#[test]
 fn a_host_is_blamed_for_a_failover_that_ended_just_before_it_was_found_down() {
     let mut timeline = Timeline::default();
     run(&mut timeline, 0..100, |second, sample| {
@@ -98,6 +117,16 @@ fn a_host_is_blamed_for_a_failover_that_ended_just_before_it_was_found_down() {
     });
     let causes = reported(&timeline, 100).outages.into_iter().map(|it| it.cause);
     assert_eq!(Vec::from_iter(causes), ["silent", "db1 is down"]);
+}
+
+#[test]
+fn a_host_is_not_blamed_for_a_long_outage_that_ended_before_its_loss() {
+    let mut timeline = Timeline::default();
+    run(&mut timeline, 0..100, |second, sample| {
+        sample.host_cause = (second >= 50).then(|| "db1 is down".to_owned());
+        if (10..40).contains(&second) { silent() } else { WORKS }
+    });
+    assert_eq!(reported(&timeline, 100).outages[0].cause, "silent");
 }
 
 #[test]

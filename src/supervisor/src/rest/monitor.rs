@@ -65,12 +65,14 @@ async fn read(api: &Api) -> Result<StatusView, ApiError> {
 }
 
 fn sample(api: &Api, status: &StatusView, unix_ms: u64, running: Duration) -> Sample {
-    let mut complaints = BTreeMap::new();
-    for service in [Service::Redis, Service::S3] {
+    let (mut complaints, mut delays) = (BTreeMap::new(), Vec::new());
+    for service in [Service::Sql, Service::Redis, Service::S3] {
         let reports = service
             .engine()
             .map(|it| api.engines.clients.during_fault(it, Clock.now()));
-        let reports = reports.into_iter().flatten().filter(|it| it.report.affects_clients());
+        let reports = reports.unwrap_or_default();
+        delays.extend(reports.iter().filter_map(|it| Some((service, it.delay(Clock.now())?))));
+        let reports = reports.iter().filter(|it| it.report.affects_clients());
         let kinds = reports.map(|it| {
             if it.report.has_long_waits {
                 Complaint::LongWaits
@@ -88,6 +90,7 @@ fn sample(api: &Api, status: &StatusView, unix_ms: u64, running: Duration) -> Sa
         is_leader: status.from_leader,
         readings: readings(status, Clock.unix().0),
         complaints,
+        delays,
         host_cause: status.site.as_ref().and_then(|site| host_cause(&site.hosts)),
     }
 }

@@ -248,6 +248,9 @@ impl Shared {
         if watch.role == Role::Primary && now.since(since) > monitor.config.load().limits.hold_wait() {
             if monitor.connections.has_clients_on(watch.epoch, node) {
                 tracing::warn!(%node, "the primary is unresponsive: its statements are aborted");
+                // The first failed poll had waited for its timeout.
+                let outcomes = &monitor.router_identity.outcomes;
+                outcomes.delayed(since.before(REPLY_TIMEOUT), now);
                 monitor.connections.close_clients_on(watch.epoch, node);
             }
             *unresponsive_since = None;

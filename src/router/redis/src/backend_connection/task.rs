@@ -6,6 +6,7 @@
 //! arrived.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker};
@@ -13,7 +14,7 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use quorate_model::Moment;
-use quorate_router_core::outcomes::LONG_WAIT;
+use quorate_router_core::outcomes::{DELAY_MIN, LONG_WAIT};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use super::{BackendConnection, READONLY, Role};
@@ -107,11 +108,16 @@ impl BackendConnection {
     }
 
     /// Reports that clients wait for a silent node, unless it is running the script of one of them.
-    fn report_silence(&self, task: &ConnectionTask, pool: &ConnectionPool, now: Moment) {
+    fn report_silence(&self, task: &ConnectionTask, pool: &ConnectionPool, silence: Range<Moment>) {
         let mut requests = task.pending.iter().map(|(_, pending)| &pending.routed);
         let oldest = requests.find(|routed| routed.recipient.replies().is_some());
-        if oldest.is_some_and(|routed| !is_script_call(&routed.request)) {
-            pool.cluster.outcomes.waiting(Some(&self.node.address), now);
+        if oldest.is_none_or(|routed| is_script_call(&routed.request)) {
+            return;
+        }
+        let outcomes = &pool.cluster.outcomes;
+        outcomes.delayed(silence.start, silence.end);
+        if silence.end.since(silence.start) >= LONG_WAIT {
+            outcomes.waiting(Some(&self.node.address), silence.end);
         }
     }
 
@@ -327,8 +333,8 @@ impl BackendConnection {
             if self.purpose.role == Role::Replica && now.since(since) > REPLICA_SILENCE {
                 return Some(ConnectionLoss::Gone("the replica does not respond".to_owned()));
             }
-            if now.since(since) >= LONG_WAIT {
-                self.report_silence(task, pool, now);
+            if now.since(since) >= DELAY_MIN {
+                self.report_silence(task, pool, since..now);
             }
             if now.since(since) > MASTER_SILENCE_MAX {
                 return Some(ConnectionLoss::Silent);

@@ -21,7 +21,12 @@ impl ConnectionPool {
         let now = self.clock.now();
         if routed.first_parked == Moment::ZERO {
             routed.first_parked = now;
-        } else if now.since(routed.first_parked) >= LONG_WAIT && routed.recipient.replies().is_some() {
+        }
+        if routed.recipient.replies().is_none() {
+            return;
+        }
+        self.cluster.outcomes.delayed(routed.first_parked, now);
+        if now.since(routed.first_parked) >= LONG_WAIT {
             let node = self.node(&routed.destination);
             let address = node.as_ref().map(|it| it.address.as_str());
             self.cluster.outcomes.waiting(address, now);

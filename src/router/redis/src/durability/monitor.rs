@@ -28,6 +28,8 @@ use crate::cluster::Cluster;
 const IDLE: Duration = Duration::from_millis(500);
 /// The longest pause between checks for writes that have waited long.
 const WAIT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The same while a reply is withheld. The length of a delay is exact to this.
+const DELAY_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// Longest pause between polls while writes wait, and the pause before a monitor is replaced.
 const RETRY: Duration = Duration::from_millis(25);
 /// Polls without progress that are repeated without a pause. A healthy replica is behind by less than the shortest
@@ -85,12 +87,15 @@ pub(crate) async fn run(cluster: Arc<Cluster>, barrier: Arc<ReplicationBarrier>,
     let expiring = async {
         loop {
             let (now, wait) = (Clock.now(), cluster.config.load().wait());
-            match barrier.longest_wait(now) {
+            let waited = barrier.longest_wait(now);
+            cluster.outcomes.delayed(now.before(waited.unwrap_or_default()), now);
+            match waited {
                 Some(waited) if waited >= wait => cluster.outcomes.failed(Some(&barrier.address), now),
                 Some(waited) if waited >= LONG_WAIT => cluster.outcomes.waiting(Some(&barrier.address), now),
                 _ => {}
             }
-            sleep(barrier.expire(now, wait).clamp(RETRY, WAIT_CHECK_INTERVAL)).await;
+            let interval = waited.map_or(WAIT_CHECK_INTERVAL, |_| DELAY_CHECK_INTERVAL);
+            sleep(barrier.expire(now, wait).clamp(RETRY, interval)).await;
         }
     };
     tokio::select! {

@@ -93,7 +93,9 @@ async fn a_long_wait_is_reported_unless_the_master_is_running_a_script() {
     };
     tokio::time::timeout(LONG_WAIT * 5, reported).await.unwrap();
     tokio::time::sleep(Duration::from_millis(300)).await;
-    assert!(!has_long_waits(0));
+    assert!(!waits[0].report(Clock.now()).has_fault());
+    let delay = waits[1].report(Clock.now()).delay.unwrap();
+    assert!(Duration::from_millis(delay.began_ms_ago - delay.ended_ms_ago) >= LONG_WAIT - Duration::from_millis(1));
 }
 
 #[tokio::test]

@@ -62,6 +62,10 @@ impl FakeProxy {
     pub(super) fn identity(&self) -> RouterIdentity {
         let tls = Tls::load(&self.authority.issue(Role::Router, "r1", &[]).unwrap()).unwrap();
         RouterIdentity {
+            outcomes: Arc::new(quorate_router_core::outcomes::Recorder::new(
+                quorate_api::rest::EngineView::Mariadb,
+                &[],
+            )),
             cluster: "lab".into(),
             router: "r1".into(),
             dial_failures: Arc::default(),
