@@ -362,4 +362,4 @@ pub(crate) fn example_at(address: String) -> SlotMap {
 
 #[cfg(test)]
 #[path = "map_test.rs"]
-mod tests;
+pub(crate) mod tests;

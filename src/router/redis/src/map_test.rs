@@ -6,7 +6,7 @@ use quorate_model::redis::{FailureFlag, SlotSet};
 
 use super::*;
 
-pub(super) fn line(id: &str, epoch: u64, slots: RangeInclusive<u16>) -> NodeLine {
+pub(crate) fn line(id: &str, epoch: u64, slots: RangeInclusive<u16>) -> NodeLine {
     let mut set = SlotSet::default();
     set.insert(slots);
     NodeLine {

@@ -132,9 +132,9 @@ impl<'a> Monitor<'a> {
         replication.source.is_none().then_some(Self {
             cluster,
             barrier,
+            replica_list: replica_list(&nodes?, &replication),
             replication_id: replication.replication_id,
             run,
-            replica_list: replica_list(&nodes?),
             replica_list_at: Clock.now(),
             batches: VecDeque::new(),
             demoted_at: None,
@@ -184,7 +184,7 @@ impl<'a> Monitor<'a> {
         match sample(self.cluster, address, &self.replication_id, is_outdated).await {
             Ok(Sample { nodes, replication, .. }) if is_same_master(&replication, &self.replication_id) => {
                 if let Some(nodes) = nodes {
-                    (self.replica_list, self.replica_list_at) = (replica_list(&nodes), now);
+                    (self.replica_list, self.replica_list_at) = (replica_list(&nodes, &replication), now);
                 }
                 if self.batches.back().is_none_or(|(last, _)| *last < end) {
                     self.batches.push_back((end, replication.offset));
@@ -287,13 +287,18 @@ fn is_refused(error: &NodeQueryError) -> bool {
 
 /// The replicas in a master's `CLUSTER NODES`. Only an agreed `fail` counts as down, not the master's own suspicion: a
 /// partitioned master suspects its successor.
-fn replica_list(nodes: &NodeTable) -> Vec<ListedReplica> {
+///
+/// A member that is connected as a replica counts too. After a handover, its next heartbeat can take seconds.
+fn replica_list(nodes: &NodeTable, master: &Replication) -> Vec<ListedReplica> {
     let Some(own) = nodes.values().find(|line| line.myself) else {
         return Vec::new();
     };
     let mut addressable = nodes.values().filter(|line| line.address.is_some() && !line.handshake);
     let has_other_hosts = addressable.any(|line| !share_host(line, own));
-    let replicas = nodes.values().filter(|line| line.master() == Some(&own.id));
+    let is_connected = |address: &String| master.unacknowledged_s.contains_key(address);
+    let replicas = nodes
+        .values()
+        .filter(|line| line.master() == Some(&own.id) || line.address.as_ref().is_some_and(is_connected));
     let members = replicas.map(|line| ListedReplica {
         address: line.address.clone().filter(|_| line.failing != FailureFlag::Confirmed),
         shares_host: has_other_hosts && share_host(line, own),
@@ -309,5 +314,28 @@ fn share_host(one: &NodeLine, other: &NodeLine) -> bool {
     match (&one.host, &other.host) {
         (Some(one), Some(other)) => one == other,
         _ => ip(one) == ip(other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::redis::{NodeId, Role};
+
+    use super::*;
+    use crate::map::tests::line;
+
+    #[test]
+    fn a_new_master_has_the_replicas_that_connected_before_their_next_heartbeat() {
+        let mut lines = ["new", "old", "sibling", "other"].map(|id| line(id, 1, 0..=0));
+        lines[0].myself = true;
+        lines[2].role = Role::Replica { of: NodeId::new("old") };
+        let nodes = NodeTable::from_iter(lines.map(|line| (line.id.clone(), line)));
+        let master = Replication {
+            // A backup also replicates, but is no member.
+            unacknowledged_s: [("sibling:6379".to_owned(), 0), ("backup:0".to_owned(), 0)].into(),
+            ..Replication::default()
+        };
+        let listed = replica_list(&nodes, &master).into_iter().filter_map(|it| it.address);
+        assert_eq!(Vec::from_iter(listed), ["sibling:6379"]);
     }
 }
