@@ -72,9 +72,12 @@ fn sample(api: &Api, status: &StatusView, unix_ms: u64, running: Duration) -> Sa
             .map(|it| api.engines.clients.during_fault(it, Clock.now()));
         let reports = reports.unwrap_or_default();
         delays.extend(reports.iter().filter_map(|it| Some((service, it.delay(Clock.now())?))));
-        let reports = reports.iter().filter(|it| it.report.affects_clients());
+        // A measured delay is more exact than the estimate for a long wait.
+        let reports = reports
+            .iter()
+            .filter(|it| it.report.has_failures || (it.report.has_long_waits && it.report.delay.is_none()));
         let kinds = reports.map(|it| {
-            if it.report.has_long_waits {
+            if it.report.has_long_waits && it.report.delay.is_none() {
                 Complaint::LongWaits
             } else {
                 Complaint::Failures
