@@ -83,7 +83,7 @@ fn unwritable(topology: &Topology, policies: &Policies, buckets: &BTreeSet<&str>
 ///
 /// A copy counts even if it looks empty: each server reports its sizes at its own heartbeat, seconds after the others.
 fn on_one_host<'a>(topology: &Topology, hosts: &BTreeMap<&str, &'a str>) -> impl Iterator<Item = (&'a str, bool)> {
-    let mut found: BTreeMap<VolumeId, (bool, Option<(&str, bool)>)> = BTreeMap::new();
+    let mut found: BTreeMap<VolumeId, (bool, Option<_>)> = BTreeMap::new();
     for (address, server) in &topology.servers {
         let host = hosts.get(address.as_str()).copied();
         for (id, copy) in server.volumes.iter() {
