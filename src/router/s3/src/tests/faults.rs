@@ -59,7 +59,7 @@ async fn a_delete_that_keeps_failing_is_reported() {
 #[tokio::test]
 async fn a_request_that_waits_for_a_second_is_reported_as_a_delay() {
     let site = Site::start(&[HANG], 0, 50_000).await;
-    let _client = site.begin("DELETE", "", 0).await;
+    let _client = site.begin("GET", "", 0).await;
     until(|| site.report().delay.is_some()).await;
     assert!(site.report().delay.unwrap().began_ms_ago >= 1000);
 }
