@@ -279,11 +279,8 @@ impl Cluster {
 }
 
 fn announce(server: &Server, all: &[Server]) -> Result<()> {
-    for other in all.iter().filter(|other| other.id != server.id && other.runs()) {
-        let bus = other.relay.unwrap_or(other.bus);
-        server.call(&format!("CLUSTER MEET {} {} {bus}", other.host, other.port))?;
-    }
-    Ok(())
+    let mut others = all.iter().filter(|other| other.id != server.id && other.runs());
+    others.try_for_each(|other| server.meet(other))
 }
 
 fn form(servers: &[Server]) -> Result<()> {

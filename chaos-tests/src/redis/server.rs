@@ -111,8 +111,10 @@ impl Server {
             ..
         } = &self;
         let (folder, announced) = (self.folder.display(), self.relay.unwrap_or(*bus));
+        // An agent connects to the first address. As on a generated site, that is not the one that the server announces.
+        let local = host.replacen("127.0.0.", "127.0.1.", 1);
         let settings = format!(
-            "bind {host}\nbind-source-addr {host}\nport {port}\ncluster-port {bus}\ncluster-announce-ip {host}\n\
+            "bind {local} {host}\nbind-source-addr {host}\nport {port}\ncluster-port {bus}\ncluster-announce-ip {host}\n\
              cluster-announce-bus-port {announced}\ndir \"{folder}\"\nsave \"\"\nappendonly yes\ncluster-enabled yes\n\
              cluster-node-timeout {node_timeout_ms}\ncluster-require-full-coverage no\nrepl-diskless-sync-delay 0\n\
              protected-mode no\nenable-debug-command yes\n"
@@ -219,6 +221,16 @@ impl Server {
     /// As there.
     pub fn call(&self, command: &str) -> Result<String> {
         call(&self.address(), command)
+    }
+
+    /// Starts its handshake with another node.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub fn meet(&self, other: &Self) -> Result<()> {
+        let bus = other.relay.unwrap_or(other.bus);
+        self.call(&format!("CLUSTER MEET {} {} {bus}", other.host, other.port))
+            .map(drop)
     }
 
     /// A field of `INFO`.

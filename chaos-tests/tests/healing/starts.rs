@@ -272,6 +272,41 @@ fn a_master_restarted_empty_does_not_wipe_the_replica() -> Result<()> {
     until("all keys", || Ok(cluster.call(&count)? == "1000"))
 }
 
+/// Regression: the agent looked for the lost master at its server's local address, which no other node knows.
+///
+/// Scenario: A Redis master returns on an empty disk and joins the cluster while its replica is suspended. It does not
+/// wipe that replica.
+#[test]
+fn an_empty_server_that_has_joined_does_not_wipe_a_suspended_replica() -> Result<()> {
+    let mut cluster = with_agents()?;
+    let count = write_many(&cluster)?;
+    Cluster::replicated(cluster.master())?;
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::STOP))?;
+    cluster.replica().signal(Signal::STOP)?;
+    let emptied = cluster.master_mut();
+    emptied.kill()?;
+    fs::remove_dir_all(&emptied.folder)?;
+    fs::create_dir(&emptied.folder)?;
+    // Only the bus port differs afterwards. The other nodes then keep the lost master's address, as they do until their
+    // next ping.
+    emptied.change_port()?;
+    emptied.change_port()?;
+    emptied.start()?;
+    cluster.master().meet(cluster.shard_master(1))?;
+    let log = cluster.master().folder.with_extension("log");
+    let delay = || cluster.master().call("CONFIG GET repl-diskless-sync-delay");
+    until("the agent's decision", || {
+        Ok(delay()?.ends_with(" 0") || fs::read_to_string(&log)?.contains("withholds full synchronization"))
+    })?;
+    cluster.replica().signal(Signal::CONT)?;
+    until("the replica's next role", || {
+        Ok(cluster.replica().leads()? || cluster.replica().call("DBSIZE")? == "0")
+    })?;
+    ensure!(cluster.replica().call("DBSIZE")? != "0", "the replica was wiped");
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::CONT))?;
+    until("all keys", || Ok(cluster.call(&count)? == "1000"))
+}
+
 /// Scenario: A Redis master comes back with garbage in the middle of its AOF. Its replica is promoted, and it rejoins
 /// as a replica with the AOF quarantined.
 #[test]

@@ -65,7 +65,8 @@ impl Agent {
         self.offsets.borrow_mut().compare(observations, Clock.now());
     }
 
-    /// Polls the server and all nodes that it knows.
+    /// Polls the server and all nodes that it knows. The result has the server under the address that the other nodes use,
+    /// which is usually not [`DataDir::address`].
     pub(super) async fn poll_cluster(&self) -> Observations {
         self.client.poll(std::slice::from_ref(&self.data_dir.address)).await
     }

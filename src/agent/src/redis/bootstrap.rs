@@ -10,11 +10,12 @@
 use quorate_api::clock::Clock;
 use quorate_model::redis::{NodeId, Observation, Observations, TakeoverCause};
 use quorate_planner::redis::vanished_masters;
-use quorate_redis::{Client, NodeQueryError, Peer};
+use quorate_redis::{Client, DataDir, NodeQueryError, Peer};
 use tokio::time::sleep;
 
 use super::agent::{Agent, LOG_EVERY, POLL_EVERY};
 use super::decision::Start;
+use super::integrity::blocking_io;
 
 /// Returns once the server belongs to a cluster and no replica is attached to it by mistake.
 pub(super) async fn guard_until_joined(agent: &Agent) {
@@ -48,7 +49,7 @@ pub(super) async fn guard_until_joined(agent: &Agent) {
 enum Membership {
     /// It belongs to a cluster, and its replicas are attached on purpose.
     Member,
-    /// It knows no other node.
+    /// It knows no other node, or not yet the address at which they reach it.
     Alone,
     /// A replica has data that a full synchronization would delete.
     SyncWithheld { why: String },
@@ -72,7 +73,8 @@ async fn check_membership(
     seeds.extend(replica_addresses.iter().cloned());
     let observations = client.poll(&seeds).await;
     // Include masters whose replicas are suspended and have not connected yet.
-    let mut lost = vanished_masters(&data_dir.address, &observations);
+    let announced = blocking_io(data_dir, DataDir::announced_address).await;
+    let mut lost = vanished_masters(announced.as_ref().unwrap_or(&data_dir.address), &observations);
     // Add the master IDs that the connected replicas expect at this address.
     let expected = replica_addresses
         .iter()
@@ -88,7 +90,7 @@ async fn check_membership(
         let why = format!("it has lost the data of master {master}; {why}");
         return Ok(Membership::SyncWithheld { why });
     }
-    if nodes.len() < 2 {
+    if nodes.len() < 2 || announced.is_none() {
         return Ok(Membership::Alone);
     }
     server.config_set(&data_dir.allow_full_sync_settings()).await?;

@@ -7,10 +7,11 @@ use quorate_model::redis::{NodeId, NodeLine, Observation, Observations, Takeover
 use tokio::time::{Instant, sleep};
 
 use super::agent::{Agent, POLL_EVERY};
+use super::decision::owns_slots;
 use crate::host::error::ServeError;
 use crate::host::process::Process;
 
-/// How long a handover is retried. Either server may stall briefly, for example while it syncs a file.
+/// How long a handover, and the count of the keys, are retried. A server may stall briefly, as while it syncs a file.
 const RETRY_MAX: Duration = Duration::from_secs(3);
 
 /// Hands over to a replica if possible, then stops the server.
@@ -18,9 +19,6 @@ pub(super) async fn stop(agent: &Agent, server: &mut Process) -> Result<ExitStat
     let deadline = Instant::now() + RETRY_MAX;
     while let Some((own, _)) = agent.data_dir.membership() {
         let observations = agent.poll_cluster().await;
-        let observed = observations.get(&agent.data_dir.address);
-        let is_empty = matches!(observed, Some(Observation::Reachable(view)) if view.keys == 0);
-        agent.stopped_without_keys.set(is_empty);
         if let Some(step) = agent.decide(|rules| rules.hand_over(&own.id, &observations)) {
             let outcome = agent.promote(&step, TakeoverCause::Stopping, &observations).await;
             tracing::info!("{outcome}");
@@ -34,7 +32,21 @@ pub(super) async fn stop(agent: &Agent, server: &mut Process) -> Result<ExitStat
         }
         sleep(POLL_EVERY).await;
     }
+    if agent.data_dir.membership().is_some_and(|(own, _)| owns_slots(&own)) {
+        agent.stopped_without_keys.set(has_no_keys(agent).await);
+    }
     server.stop().await
+}
+
+async fn has_no_keys(agent: &Agent) -> bool {
+    let deadline = Instant::now() + RETRY_MAX;
+    loop {
+        match agent.client.poll_address(&agent.data_dir.address).await {
+            Observation::Reachable(view) => return view.keys == 0,
+            Observation::Unresponsive if Instant::now() < deadline => sleep(POLL_EVERY).await,
+            _ => return false,
+        }
+    }
 }
 
 pub(super) fn is_promotable_replica(agent: &Agent, own: &NodeId, other: &NodeLine) -> bool {
