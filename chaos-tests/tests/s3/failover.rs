@@ -274,21 +274,23 @@ async fn holders(master: &Server, volume: u64) -> Result<BTreeSet<String>> {
 fn old_copies(world: &World) -> Result<()> {
     let servers = world.servers()?;
     let holders = async |volume| holders(&servers.masters[0], volume).await;
-    let old = &servers.volumes[0];
     // A surplus copy that the test before has left would be counted as one to be made again.
     world.run(until("exactly the wanted copies", async || {
         let [servers, volumes, complete] = world.volumes()?;
         Ok(servers == 4 && complete == volumes)
     }))?;
+    // Earlier tests may have moved every copy off a given server.
     let (volume, before) = world.run(async {
         for volume in 1..100 {
             let before = holders(volume).await?;
-            if before.contains(&old.address) {
+            if (2..servers.volumes.len()).contains(&before.len()) {
                 return Ok((volume, before));
             }
         }
-        bail!("{old:?} has no volume")
+        bail!("no volume has several copies and a server for another")
     })?;
+    let old = servers.volumes.iter().find(|it| before.contains(&it.address));
+    let old = old.context("no server has the volume")?;
     let first = hang_agent(old)?;
     kill(old)?;
     world.run(until("another copy", async || {
