@@ -50,6 +50,8 @@ impl Site {
     fn survives(&self, fault: impl Fn(&FaultyDisk)) -> Result<()> {
         let Self { cluster, disk } = self;
         let writer = Writer::start(&cluster.control.router)?;
+        // After a full synchronization, Redis can hold back the stream for a second, while the link is already up.
+        Cluster::replicated(cluster.replica())?;
         fault(disk);
         let finding = cluster.finds("disk.stalled")?;
         let directory = cluster.replica().folder.display().to_string();
