@@ -104,10 +104,17 @@ fn allocation() -> Result<()> {
             events.contains(&format!("volume server {silent}: fence it")),
             "{events}"
         );
+        let lowered = |it: &Volume| it.collection == "four" && it.placement.copies() == 3;
+        // The masters learn of the volume from its servers' heartbeats, which can come after the event.
+        until("the masters to list the volume", async || {
+            let topology = world.topology().await?;
+            let is_listed = |id| topology.volume(id).is_some_and(lowered) && topology.takes_writes(id);
+            Ok(topology.volumes().into_iter().any(is_listed))
+        })
+        .await?;
         bucket.put("during", vec![6; 9000]).await?;
         until("the second object", async || Ok(copies().await?.len() == 2)).await?;
         let of_four = world.topology().await?;
-        let lowered = |it: &Volume| it.collection == "four" && it.placement.copies() == 3;
         let made = of_four
             .volumes()
             .into_iter()
