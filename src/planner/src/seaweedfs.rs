@@ -69,7 +69,7 @@ pub use operations::{Compliance, compliance, forecast, policy_edit};
 pub use outliers::{Outlier, OutlierFences, OutlierInput};
 pub use outlook::{Outlook, outlooks};
 pub use plan::{Plan, PlanInput, PlannerState, RETRY_AFTER, SpaceBudget, WaitReason, plan};
-pub use policy::{default_rule, rules};
+pub use policy::{are_all_writable, default_rule, rules};
 pub use refusal::Rejection;
 pub use schedule::{Estimate, duration, estimate};
 pub use scrub::{Check, CheckDepth, ScrubState};

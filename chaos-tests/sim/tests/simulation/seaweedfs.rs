@@ -1,5 +1,6 @@
 //! Scripted SeaweedFS scenarios. By default there are four servers, and volume 4 is on servers 0 and 1.
 
+use quorate_model::FindingCode;
 use quorate_model::cluster::JobState;
 use quorate_model::seaweedfs::{FailureDomain, Goal, Policy, PolicyFile};
 use quorate_sim::seaweedfs::model::address;
@@ -311,6 +312,41 @@ fn a_lossy_host_is_fenced_and_its_copies_are_replaced() {
         fenced_hosts(&world) == [address(0)] && holders(&world).len() == 3,
     );
     recovers(&mut world);
+}
+
+/// Server 0 is fenced for `fault`, and only server 1 remains beside it.
+fn leave_one_unfenced_server(fault: Fault) -> Run {
+    let mut world = start(None);
+    world.inject(0, fault);
+    world.run_for(20 * SECOND);
+    world.inject(2, Fault::Kill);
+    world.inject(3, Fault::Kill);
+    world.run_for(15 * SECOND);
+    world
+}
+
+/// If the status says that writes are blocked, the finding that its headline gives as the cause.
+fn blocked_by(world: &Run) -> Option<FindingCode> {
+    let status = world.tier.snapshot().unwrap().status.unwrap();
+    status.vitals.writes_blocked.then(|| status.findings[0].code.clone())
+}
+
+/// Regression: the status and the report on availability called such a bucket unwritable.
+#[test]
+fn a_bucket_that_writes_to_a_fenced_host_is_available() {
+    let mut world = leave_one_unfenced_server(Fault::PacketLoss);
+    let before = world.cluster.acknowledged();
+    within(&mut world, 10, |world| world.cluster.acknowledged() > before + 3);
+    assert_eq!(fenced_hosts(&world), [address(0)]);
+    assert_eq!(blocked_by(&world), None);
+    world.inject(1, Fault::Kill);
+    within(&mut world, 10, |world| blocked_by(world).is_some());
+}
+
+#[test]
+fn a_bucket_that_needs_a_bad_disk_is_unavailable_and_the_headline_says_so() {
+    let world = leave_one_unfenced_server(Fault::SlowDisk);
+    assert_eq!(blocked_by(&world), Some(FindingCode::BucketUnwritable));
 }
 
 #[test]

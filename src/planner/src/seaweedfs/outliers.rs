@@ -233,6 +233,12 @@ impl OutlierFences {
             .unwrap_or_default()
     }
 
+    /// The listed servers under an active fence for their disk.
+    #[must_use]
+    pub fn with_bad_disk(&self, topology: &Topology) -> BTreeSet<String> {
+        self.servers_where(topology, |outlier, fence| fence.is_active && outlier.host().is_none())
+    }
+
     /// The listed servers on probation.
     #[must_use]
     pub fn on_probation(&self, topology: &Topology) -> BTreeSet<String> {

@@ -98,6 +98,13 @@ pub fn default_rule(topology: &Topology, policies: &Policies) -> Option<Placemen
     WritableLayouts::of(topology).default_rule(policies)
 }
 
+/// Whether every collection can be written with its replication in `rules`.
+#[must_use]
+pub fn are_all_writable(topology: &Topology, rules: &BTreeMap<String, Placement>) -> bool {
+    let layouts = WritableLayouts::of(topology);
+    rules.iter().all(|(bucket, rule)| layouts.accepts(bucket, *rule))
+}
+
 fn rule(layouts: &WritableLayouts<'_>, bucket: &str, policy: &Policy) -> Placement {
     let copies = (policy.minimum..=policy.copies).rev();
     let mut placements = copies.flat_map(|copies| policy.placements(copies));

@@ -176,6 +176,7 @@ impl SeaweedfsController {
                 now: cx.now,
             };
             view.plan = audited_plan(&mut self.planner_state, &plan_input);
+            view.count_fenced_hosts(cx.now, &self.fencing, &disks);
         } else {
             view.carry_over(self.view.as_ref(), &missing.running);
         }

@@ -119,7 +119,13 @@ impl StatusCache {
             .partition(|it| it.severity == Severity::Notice);
         let mut findings: Vec<&StorageFinding> =
             plan.report.findings.iter().chain(&view.findings).chain(&gaps).collect();
-        findings.sort_by_key(|finding| Reverse(finding.severity));
+        // The first finding is the cause that the headline and the report on availability give for blocked uploads.
+        findings.sort_by_key(|it| {
+            Reverse((
+                it.severity,
+                it.severity == Severity::Critical && BLOCKING.contains(&it.code),
+            ))
+        });
         // A new leader knows the buckets' policies before it has read a filer, but neither their rules nor the default policy's target.
         let empty_config = FilerConfig::default();
         let policies = compliance(&view.usable, &view.policies, sync.config().unwrap_or(&empty_config));

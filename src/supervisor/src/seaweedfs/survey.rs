@@ -11,8 +11,8 @@ use quorate_model::cluster::Shared;
 use quorate_model::seaweedfs::{Disk, Policies, PolicyFile, StorageFinding, Topology};
 use quorate_model::{Finding, FindingCode, Moment, Severity};
 use quorate_planner::seaweedfs::{
-    Plan, PlanInput, PlannerState, Restrictions, ScrubState, audit, hung_servers_finding, keep_only_last_copies,
-    mark_full_disks, plan, unregistered_finding,
+    Plan, PlanInput, PlannerState, Restrictions, ScrubState, are_all_writable, audit, hung_servers_finding,
+    keep_only_last_copies, mark_full_disks, plan, rules, unregistered_finding,
 };
 
 use super::fencing::Fencing;
@@ -68,6 +68,23 @@ impl ClusterView {
             restrictions: active_jobs::restrictions(cx),
             findings: hung_servers_finding(&hung).into_iter().chain(full).collect(),
             ..Self::default()
+        }
+    }
+
+    /// Withdraws the finding that buckets are unwritable if hosts that are fenced for their network take the writes. The
+    /// plan counts those hosts as lost, but a bucket keeps writing to them while it needs them.
+    pub(super) fn count_fenced_hosts(&mut self, now: Moment, fencing: &Fencing, disk_space: &BTreeMap<String, Disk>) {
+        let is_unwritable = |finding: &StorageFinding| finding.code == FindingCode::BucketUnwritable;
+        let findings = &mut self.plan.report.findings;
+        if self.outliers.is_empty() || !findings.iter().any(is_unwritable) {
+            return;
+        }
+        let unable = &fencing.detector.lost(now) | &fencing.outliers.with_bad_disk(&self.listed);
+        let mut able = Topology::clone(&self.listed);
+        able.servers.retain(|server, _| !unable.contains(server));
+        let _already_reported = mark_full_disks(&mut able, disk_space);
+        if are_all_writable(&able, &rules(&self.usable, &self.policies)) {
+            findings.retain(|finding| !is_unwritable(finding));
         }
     }
 
