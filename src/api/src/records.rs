@@ -45,7 +45,7 @@ pub enum Verdict {
     Suspected(Cause),
     /// A supervisor saw the service work.
     Up,
-    /// A supervisor with a quorum knows that clients were not served.
+    /// A supervisor that was not cut off knows that clients were not served.
     Down(Cause),
 }
 

@@ -81,6 +81,12 @@ fn sql(cluster: &ClusterStatus) -> Reading {
     let Some(age_ms) = primary.age_ms.filter(|ms| *ms <= SILENCE_MAX_MS) else {
         return Reading::Silent(described("the primary does not answer"));
     };
+    // This supervisor may be cut off together with the primary, whose commits then wait for a replica.
+    let mut members = cluster.nodes.iter().filter(|it| cluster.ack_set.contains(&it.id));
+    let hears_a_member = members.any(|it| it.age_ms.is_some_and(|ms| ms <= SILENCE_MAX_MS));
+    if !cluster.quorum && !cluster.ack_set.is_empty() && !hears_a_member {
+        return Reading::Unknown;
+    }
     Reading::Works {
         age_ms,
         for_ms: Some(cluster.phase_ms),
@@ -104,5 +110,30 @@ fn inference(status: &InferenceStatus) -> Reading {
             age_ms: 0,
             for_ms: None,
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn without_a_quorum_the_primarys_answer_counts_only_with_that_of_a_replica() {
+        let works = |quorum: bool, ack_set: &[&str], replica_age_ms: u64| {
+            let node = |id, role, age_ms| json!({"id": id, "role": role, "state": "healthy", "gtid": "", "note": "", "door": "", "age_ms": age_ms});
+            let cluster = json!({
+                "name": "main", "cluster": "main", "epoch": 1, "phase": "open", "phase_ms": 1, "quorum": quorum,
+                "primary": "m1", "nodes": [node("m1", "primary", 0), node("m2", "replica", replica_age_ms)],
+                "ack_set": ack_set, "routers": [], "held_back": [], "supervisors": [],
+                "forecast": {"backlog": 0, "note": ""}, "alarms": [],
+            });
+            matches!(sql(&serde_json::from_value(cluster).unwrap()), Reading::Works { .. })
+        };
+        assert!(!works(false, &["m2"], 5000));
+        assert!(works(false, &["m2"], 100));
+        assert!(works(false, &[], 5000));
+        assert!(works(true, &["m2"], 5000));
     }
 }

@@ -1,10 +1,11 @@
 //! Turns a series of readings into spans of the timeline.
 //!
 //! Rule: a service is up only until the last moment at which it was seen to work, and an outage begins there. Only the
-//! leader's reading, or a router's report to a supervisor with a quorum, outweighs another supervisor's "up". Time in
-//! which this supervisor observed nothing is left to the others, or stays unknown.
+//! leader's reading, or a router's report to a supervisor that is not cut off, outweighs another supervisor's "up". Time
+//! in which this supervisor observed nothing is left to the others, or stays unknown.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use quorate_api::clients::Delay;
 use quorate_api::records::{Cause, Verdict};
@@ -42,6 +43,8 @@ pub(crate) struct Sample {
     pub(crate) complaints: BTreeMap<Service, Complaint>,
     /// The times in which the routers have seen requests wait.
     pub(crate) delays: Vec<(Service, Delay)>,
+    /// The time since the latest MariaDB failover opened its primary. Switchovers do not count.
+    pub(crate) failover_ms_ago: Option<u64>,
     /// Names the hosts that are down.
     pub(crate) host_cause: Option<String>,
 }
@@ -83,9 +86,12 @@ impl Recorder {
             if track.judged_until.is_none() {
                 record_absence(timeline, service, reading, sample);
             }
+            if service == Service::Sql {
+                track.record_failover(timeline, sample);
+            }
             track.record_reading(timeline, service, reading, sample);
             track.record_complaint(timeline, service, sample);
-            record_delays(timeline, service, sample);
+            track.record_delays(timeline, service, sample);
         }
         if sample.has_quorum && sample.host_cause != self.host_cause {
             self.host_cause.clone_from(&sample.host_cause);
@@ -93,24 +99,6 @@ impl Recorder {
                 blame_hosts(timeline, sample);
             }
         }
-    }
-}
-
-/// Adds the waits that routers have measured. A longer one than [`DOWN_BRIDGE_MS`] has been added while it lasted.
-fn record_delays(timeline: &mut Timeline, service: Service, sample: &Sample) {
-    for (_, delay) in sample.delays.iter().filter(|(of, _)| *of == service) {
-        let at = |ms_ago: u64| sample.now.saturating_sub(ms_ago.min(DOWN_BRIDGE_MS));
-        let time = at(delay.began_ms_ago)..at(delay.ended_ms_ago);
-        timeline.add(service, time, &routers_verdict(sample, WAITS));
-    }
-}
-
-fn routers_verdict(sample: &Sample, symptom: &str) -> Verdict {
-    let cause = cause(sample, symptom);
-    if sample.has_quorum {
-        Verdict::Down(cause)
-    } else {
-        Verdict::Suspected(cause)
     }
 }
 
@@ -151,6 +139,19 @@ fn record_absence(timeline: &mut Timeline, service: Service, reading: &Reading, 
 }
 
 impl Track {
+    /// A failover can begin and end between two samples. A supervisor that was cut off with the old primary has seen
+    /// that answer all the time, so the silence before the failover must be more than a suspicion.
+    fn record_failover(&self, timeline: &mut Timeline, sample: &Sample) {
+        let Some(ms_ago) = sample.failover_ms_ago.filter(|_| sample.is_leader && sample.has_quorum) else {
+            return;
+        };
+        let time = self.last_worked..sample.now.saturating_sub(ms_ago);
+        if !time.is_empty() && time.end - time.start <= DOWN_BRIDGE_MS {
+            let symptom = self.symptom.as_deref().unwrap_or("a MariaDB failover");
+            timeline.add(Service::Sql, time, &Verdict::Down(cause(sample, symptom)));
+        }
+    }
+
     fn record_reading(&mut self, timeline: &mut Timeline, service: Service, reading: &Reading, sample: &Sample) {
         let now = sample.now;
         // After a step of the clock, the last span may end in the future.
@@ -161,7 +162,7 @@ impl Track {
             Reading::Works { age_ms, .. } => {
                 let seen = now.saturating_sub(*age_ms);
                 let from = continued(UP_BRIDGE_MS + age_ms).unwrap_or(seen);
-                // Without a quorum, a router's complaint is not recorded, but it still forbids "up".
+                // Without a quorum, a router's complaint may be only a suspicion, which "up" would outweigh.
                 if sample.has_quorum || !sample.complaints.contains_key(&service) {
                     timeline.add(service, from..seen, &Verdict::Up);
                 }
@@ -200,8 +201,37 @@ impl Track {
             None => sample.now,
             Some(at) => at.max(sample.now.saturating_sub(COMPLAINT_LINGERS_MS)),
         };
-        timeline.add(service, from..until, &routers_verdict(sample, symptom));
+        self.record_routers_report(timeline, service, from..until, symptom, sample);
         self.complained_until = Some(until);
+    }
+
+    /// Adds the waits that routers have measured. A longer one than [`DOWN_BRIDGE_MS`] has been added while it lasted.
+    fn record_delays(&self, timeline: &mut Timeline, service: Service, sample: &Sample) {
+        for (_, delay) in sample.delays.iter().filter(|(of, _)| *of == service) {
+            let at = |ms_ago: u64| sample.now.saturating_sub(ms_ago.min(DOWN_BRIDGE_MS));
+            let time = at(delay.began_ms_ago)..at(delay.ended_ms_ago);
+            self.record_routers_report(timeline, service, time, WAITS, sample);
+        }
+    }
+
+    /// A supervisor without a quorum may be cut off together with the router. It was not while it saw Redis or S3 work,
+    /// because that takes answers from other hosts. A MariaDB primary can be on its own host.
+    fn record_routers_report(
+        &self,
+        timeline: &mut Timeline,
+        service: Service,
+        time: Range<u64>,
+        symptom: &str,
+        sample: &Sample,
+    ) {
+        let certain_until = match service {
+            _ if sample.has_quorum => time.end,
+            Service::Sql => time.start,
+            _ => self.last_worked.min(time.end).max(time.start),
+        };
+        let cause = cause(sample, symptom);
+        timeline.add(service, time.start..certain_until, &Verdict::Down(cause.clone()));
+        timeline.add(service, certain_until..time.end, &Verdict::Suspected(cause));
     }
 }
 

@@ -25,6 +25,15 @@ fn silent() -> Reading {
 
 /// Runs one process of a supervisor for these seconds since `START`. Its machine booted long ago.
 fn run(timeline: &mut Timeline, seconds: Range<u64>, script: impl Fn(u64, &mut Sample) -> Reading) {
+    run_service(Service::Redis, timeline, seconds, script);
+}
+
+fn run_service(
+    service: Service,
+    timeline: &mut Timeline,
+    seconds: Range<u64>,
+    script: impl Fn(u64, &mut Sample) -> Reading,
+) {
     let mut recorder = Recorder::default();
     for ms in (seconds.start * 1000..seconds.end * 1000).step_by(500) {
         let mut sample = Sample {
@@ -35,7 +44,7 @@ fn run(timeline: &mut Timeline, seconds: Range<u64>, script: impl Fn(u64, &mut S
             ..Sample::default()
         };
         let reading = script(ms / 1000, &mut sample);
-        sample.readings.insert(Service::Redis, reading);
+        sample.readings.insert(service, reading);
         recorder.record(timeline, &sample);
     }
 }
@@ -86,22 +95,44 @@ fn an_outage_starts_at_the_last_good_reading_and_names_the_host() {
     assert_eq!(report.budget_left_ms, 259_200 - 20_500);
 }
 
+/// Adds a router's report of requests that wait from 20 s to 28.2 s.
+fn report_wait(second: u64, sample: &mut Sample) {
+    if (22..31).contains(&second) {
+        let ms_since = |ms: u64| sample.now.saturating_sub(START + ms);
+        let delay = Delay {
+            began_ms_ago: ms_since(20_000),
+            ended_ms_ago: ms_since(28_200),
+        };
+        sample.delays.push((Service::Redis, delay));
+    }
+}
+
 #[test]
 fn a_wait_that_only_a_router_sees_has_the_length_that_it_measured() {
-    let mut timeline = Timeline::default();
-    run(&mut timeline, 0..100, |second, sample| {
-        // Writes wait for a lost replica from 20 s to 28.2 s, while the masters answer the supervisors.
-        if (22..31).contains(&second) {
-            let ms_since = |ms: u64| sample.now.saturating_sub(START + ms);
-            let delay = Delay {
-                began_ms_ago: ms_since(20_000),
-                ended_ms_ago: ms_since(28_200),
-            };
-            sample.delays.push((Service::Redis, delay));
-        }
-        WORKS
+    for has_quorum in [true, false] {
+        let mut timeline = Timeline::default();
+        // Writes wait for a lost replica, while the masters answer the supervisors.
+        run(&mut timeline, 0..100, |second, sample| {
+            sample.has_quorum = has_quorum;
+            report_wait(second, sample);
+            WORKS
+        });
+        let outages = outages(&reported(&timeline, 100));
+        assert_eq!(outages, [(20_000, 8200)], "with a quorum: {has_quorum}");
+    }
+}
+
+#[test]
+fn a_router_that_is_cut_off_with_a_supervisor_adds_no_outage() {
+    let (mut isolated, mut leader) = (Timeline::default(), Timeline::default());
+    run(&mut isolated, 0..100, |second, sample| {
+        sample.has_quorum = second < 20;
+        report_wait(second, sample);
+        if (20..50).contains(&second) { silent() } else { WORKS }
     });
-    assert_eq!(outages(&reported(&timeline, 100)), [(20_000, 8200)]);
+    run(&mut leader, 0..100, |_, _| WORKS);
+    copy(&isolated, &mut leader);
+    assert_eq!(outages(&reported(&leader, 100)), []);
 }
 
 #[test]
@@ -146,6 +177,24 @@ fn a_supervisor_that_is_cut_off_adds_no_outage_and_hides_none() {
     });
     copy(&leader, &mut isolated);
     assert_eq!(outages(&reported(&isolated, 100)), [(59_500, 5000)]);
+}
+
+#[test]
+fn a_supervisor_that_was_cut_off_with_the_primary_does_not_erase_the_failover() {
+    let merged = |has_failed_over: bool| {
+        let (mut isolated, mut leader) = (Timeline::default(), Timeline::default());
+        run_service(Service::Sql, &mut isolated, 0..100, |_, _| WORKS);
+        run_service(Service::Sql, &mut leader, 0..100, |second, sample| {
+            sample.is_leader = true;
+            sample.failover_ms_ago = sample.now.checked_sub(START + 22_800).filter(|_| has_failed_over);
+            if (20..23).contains(&second) { silent() } else { WORKS }
+        });
+        copy(&isolated, &mut leader);
+        outages(&reported(&leader, 100))
+    };
+    assert_eq!(merged(true), [(19_500, 3300)]);
+    // Only the leader could not reach the primary.
+    assert_eq!(merged(false), []);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_api::rest::{Service, StatusView};
+use quorate_api::rest::{PhaseView, Service, StatusView};
 use quorate_model::Cause;
 use quorate_model::Moment;
 
@@ -35,7 +35,8 @@ pub(super) async fn run(api: &Api) {
             let spared = tritons_in_maintenance(&status);
             (api.engines.in_maintenance).send_if_modified(|told| std::mem::replace(told, spared) != *told);
             let (now, unix_ms) = (Clock.now(), api.agreed_time());
-            let (sample, unplanned) = (sample(api, &status, unix_ms, now.since(started)), unplanned(api));
+            let unplanned = unplanned(api);
+            let sample = sample(api, &status, &unplanned, unix_ms, now.since(started));
             let mut stored = api.engines.records.lock();
             recorder.record(&mut stored.timeline, &sample);
             if !api.channels.is_empty() {
@@ -64,7 +65,7 @@ async fn read(api: &Api) -> Result<StatusView, ApiError> {
     Ok(status)
 }
 
-fn sample(api: &Api, status: &StatusView, unix_ms: u64, running: Duration) -> Sample {
+fn sample(api: &Api, status: &StatusView, unplanned: &BTreeSet<String>, unix_ms: u64, running: Duration) -> Sample {
     let (mut complaints, mut delays) = (BTreeMap::new(), Vec::new());
     for service in [Service::Sql, Service::Redis, Service::S3] {
         let reports = service
@@ -85,6 +86,7 @@ fn sample(api: &Api, status: &StatusView, unix_ms: u64, running: Duration) -> Sa
         });
         complaints.extend(kinds.max().map(|kind| (service, kind)));
     }
+    let failed_over = (status.clusters.iter()).filter(|it| it.phase == PhaseView::Open && unplanned.contains(&it.name));
     Sample {
         now: unix_ms,
         running_ms: millis(running),
@@ -94,6 +96,7 @@ fn sample(api: &Api, status: &StatusView, unix_ms: u64, running: Duration) -> Sa
         readings: readings(status, Clock.unix().0),
         complaints,
         delays,
+        failover_ms_ago: failed_over.map(|it| it.phase_ms).min(),
         host_cause: status.site.as_ref().and_then(|site| host_cause(&site.hosts)),
     }
 }
