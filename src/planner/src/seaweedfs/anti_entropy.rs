@@ -3,11 +3,12 @@
 //! The number of copies is not enough. A server can return with an outdated copy just as another goes down. The count
 //! is then right, but objects written meanwhile lack a copy and cannot be read from the returned server. Also, a volume
 //! server caches the locations of the other copies for ten minutes, and **a server that no longer has the volume still
-//! reports success for a replicated write**.
+//! reports success for a replicated write**. And a server can return from an old snapshot of its disk, without objects
+//! that it has acknowledged.
 //!
 //! Inputs: successive topologies and the completed steps. Rule: copies that are not known to have received the same
 //! writes are compared at once; others after they move, and whenever their counters keep differing. Invariant: a
-//! returning copy is not considered complete until it has been compared.
+//! returning copy is not considered complete until it has been compared, or has the counters of the others.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -31,6 +32,8 @@ const MISMATCH_TIMEOUT: Duration = Duration::from_hours(1);
 #[derive(Debug, Clone, Default)]
 pub struct AntiEntropyState {
     groups: VolumeMap<Vec<SyncGroup>>,
+    /// The volumes with a copy that was away or has shrunk, and has not been found equal to the others since.
+    doubted: BTreeSet<VolumeId>,
 }
 
 /// Servers that received writes together: each has every object acknowledged during that time. A volume has several
@@ -49,6 +52,8 @@ struct SyncGroup {
     /// Their counters at the last comparison. These are differences that no repair removes, such as a deletion that one
     /// copy missed.
     compared_counters: Vec<Counters>,
+    /// Their counters in the last topology.
+    last_counters: Vec<Counters>,
 }
 
 /// The size and write counters that a server reports for a copy.
@@ -63,6 +68,8 @@ impl AntiEntropyState {
         self.groups.retain(|id, groups| {
             topology.volume(*id).is_some() || groups.iter().flat_map(|group| &group.servers).all(is_down)
         });
+        self.doubted
+            .retain(|id| topology.volume(*id).is_some() || self.groups.contains_key(id));
         volumes
             .into_iter()
             .filter_map(|id| self.compare(topology, id, now))
@@ -100,6 +107,9 @@ impl AntiEntropyState {
     fn compare(&mut self, topology: &Topology, volume: VolumeId, now: Moment) -> Option<Step> {
         let copies: Vec<_> = topology.copies(volume).collect();
         let (_, _, first) = copies.first()?;
+        if copies.len() < first.placement.copies() {
+            self.doubted.insert(volume);
+        }
         // A volume with the wrong number of copies takes no writes. Quarantining a surplus copy compares the copies
         // too.
         if copies.len() != first.placement.copies() || is_unrepairable(topology, volume) {
@@ -109,14 +119,20 @@ impl AntiEntropyState {
         let holders = servers.iter().cloned().collect();
         let is_new = !self.groups.contains_key(&volume);
         let groups = self.groups.get_or_insert_with(volume, Vec::new);
-        let is_equal = counters_match(&copies);
+        let current = counters(&copies);
+        let mut is_equal = counters_match(&current);
         let is_complete = match groups.iter_mut().find(|group| servers.is_subset(&group.servers)) {
             Some(group) => {
                 // The servers that left the group miss all further writes.
                 if group.servers != servers {
                     (group.servers, group.moved_at, group.compared_after_cache_expiry) = (servers, now, false);
+                } else if has_shrunk(&group.last_counters, &current) {
+                    self.doubted.insert(volume);
+                    // The same snapshot would have the counters from before the last comparison.
+                    group.compared_counters.clear();
                 }
-                let is_equal = is_equal || counters(&copies) == group.compared_counters;
+                is_equal |= current == group.compared_counters;
+                group.last_counters = current;
                 group.mismatch = (!is_equal).then(|| group.mismatch.unwrap_or(now));
                 group.is_complete
             }
@@ -129,12 +145,25 @@ impl AntiEntropyState {
                     .for_each(|other| other.is_complete &= copies.len() == 1);
                 groups.push(SyncGroup {
                     compared_after_cache_expiry: is_new,
+                    last_counters: current,
                     ..SyncGroup::new(servers, is_complete, now)
                 });
                 is_complete
             }
         };
-        (!is_complete).then_some(Step::Reconcile { volume, holders })
+        if is_equal {
+            self.doubted.remove(&volume);
+        }
+        (!is_complete || self.doubted.contains(&volume)).then_some(Step::Reconcile { volume, holders })
+    }
+
+    /// The finding for those of the required `comparisons` whose volume may have an old copy. Until they are done, the
+    /// loss of another server may make objects unreadable.
+    pub(super) fn doubted_finding(&self, comparisons: &[Step]) -> Option<StorageFinding> {
+        let doubted = comparisons.iter().filter(|step| self.doubted.contains(&step.volume()));
+        let steps = Vec::from_iter(doubted.cloned());
+        let volumes = steps.len();
+        (volumes > 0).then(|| finding_with_steps(VolumeProblem::CopiesNotCompared { volumes }, steps))
     }
 
     /// Makes a comparison due for all copies whose servers report different counters.
@@ -169,6 +198,7 @@ impl AntiEntropyState {
             Step::Copy { from, to, .. } => join(from, std::slice::from_ref(to)),
             Step::RaiseReplication { holders, to, .. } => holders.iter().for_each(|from| join(from, to)),
             Step::Reconcile { holders, .. } => {
+                self.doubted.remove(&volume);
                 let servers: BTreeSet<String> = holders.iter().cloned().collect();
                 let known = groups.iter().filter(|group| group.servers == servers);
                 let moved_at = known.map(|group| group.moved_at).max().unwrap_or(now);
@@ -177,6 +207,7 @@ impl AntiEntropyState {
                 let group = SyncGroup::new(servers, true, moved_at);
                 groups.push(SyncGroup {
                     compared_counters: counters(&compared_counters),
+                    last_counters: counters(&compared_counters),
                     compared_after_cache_expiry: now.since(moved_at) >= LOCATION_CACHE_TTL,
                     ..group
                 });
@@ -199,6 +230,7 @@ impl SyncGroup {
             compared_after_cache_expiry: false,
             mismatch: None,
             compared_counters: Vec::new(),
+            last_counters: Vec::new(),
         }
     }
 }
@@ -209,9 +241,17 @@ fn counters(copies: &[(&String, &VolumeServer, &Volume)]) -> Vec<Counters> {
 }
 
 /// Whether the copies have equal counters. Copies that receive no writes do, until one of them is compacted.
-fn counters_match(copies: &[(&String, &VolumeServer, &Volume)]) -> bool {
-    let numbers = counters(copies);
-    numbers.windows(2).all(|pair| pair.first() == pair.last())
+fn counters_match(copies: &[Counters]) -> bool {
+    copies.windows(2).all(|pair| pair.first() == pair.last())
+}
+
+/// Whether a copy has gone back. Its data file only grows, except in a compaction, which raises its revision.
+fn has_shrunk(before: &[Counters], now: &[Counters]) -> bool {
+    let progress = |(size, counters): &Counters| (counters.revision, *size);
+    before
+        .iter()
+        .zip(now)
+        .any(|(before, now)| progress(now) < progress(before))
 }
 
 /// The finding for volumes whose copies differ. Each step comes with the number of missing objects.

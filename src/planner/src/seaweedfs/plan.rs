@@ -118,8 +118,10 @@ pub fn plan(planner_state: &mut PlannerState, input: &PlanInput<'_>) -> Plan {
     } = *input;
     // Copies that may differ go first, because objects can be unreadable until they are compared.
     let mut steps = planner_state.anti_entropy.required_comparisons(topology, now);
-    let report = examine_with(topology, policies, &planner_state.anti_entropy, input.restrictions);
+    let doubted = planner_state.anti_entropy.doubted_finding(&steps);
+    let mut report = examine_with(topology, policies, &planner_state.anti_entropy, input.restrictions);
     steps.extend(report.findings.iter().flat_map(|finding| &finding.steps).cloned());
+    report.findings.extend(doubted);
     let routine_steps = planner_state.anti_entropy.routine_comparisons(topology, now);
     let mut routine: BTreeSet<VolumeId> = routine_steps.iter().map(Step::volume).collect();
     for step in &steps {

@@ -58,6 +58,10 @@ pub(super) enum VolumeProblem<'a> {
         volumes: usize,
         missing_objects: usize,
     },
+    /// A copy has returned, its counters differ from the others', and their comparison has not finished.
+    CopiesNotCompared {
+        volumes: usize,
+    },
     TornCopies {
         volumes: usize,
         unrepairable: usize,
@@ -108,6 +112,7 @@ impl VolumeProblem<'_> {
             Self::TooManyCopies { .. } => (FindingCode::VolumesSurplus, Severity::Warning),
             Self::NoCopyLeft { .. } => (FindingCode::VolumesLost, Severity::Critical),
             Self::CopiesDiffer { .. } => (FindingCode::VolumesDiffer, Severity::Critical),
+            Self::CopiesNotCompared { .. } => (FindingCode::VolumesDiffer, Severity::Warning),
             Self::TornCopies { .. } => (FindingCode::VolumesTorn, Severity::Warning),
             Self::CorruptObjects { .. } => (FindingCode::VolumesCorrupt, Severity::Critical),
             Self::Irregular { kind, .. } => match kind {

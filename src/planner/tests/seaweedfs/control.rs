@@ -1,8 +1,8 @@
 //! `plan`, `audit`, and the commits of the inventory.
 
-use quorate_model::UnixMillis;
 use quorate_model::cluster::Engine as _;
 use quorate_model::seaweedfs::{Change, Damage, Disk, RuleChanges, Seaweedfs, State};
+use quorate_model::{FindingCode, UnixMillis};
 use quorate_planner::seaweedfs::{
     DELTA_BYTES_MAX, PlanInput, PlannerState, RepairLimits, Restrictions, Violation, VolumeFacts, VolumeInventory,
     WaitReason, audit, audit_rules, deltas, drain_steps, plan,
@@ -47,6 +47,73 @@ impl Inputs {
         if let Some(copy) = self.topology.servers.get_mut(at).and_then(|it| it.volumes.get_mut(&id)) {
             copy.damage = Some(damage);
         }
+    }
+}
+
+/// Plans a round for each pair of sizes of volume 1's copies, where 0 is a server that is away. Returns the last round's
+/// state, inputs and [`comparison`].
+fn after_sizes(rounds: &[[u64; 2]]) -> (PlannerState, Inputs, (bool, bool)) {
+    let (mut state, mut inputs, mut result) = (PlannerState::default(), Inputs::default(), (false, false));
+    for sizes in rounds {
+        inputs.topology = servers(&[1, 2, 3], 5);
+        put(&mut inputs.topology, 1, 10, &["1", "2"]);
+        for (address, size) in ["1", "2"].into_iter().zip(*sizes) {
+            let server = inputs.topology.servers.get_mut(address).unwrap();
+            server.volumes.get_mut(&1).unwrap().size = size;
+            inputs.topology.servers.retain(|it, _| size > 0 || it != address);
+        }
+        result = comparison(&mut state, &inputs);
+    }
+    (state, inputs, result)
+}
+
+/// Whether a round compares copies, and whether it reports that they may differ.
+fn comparison(state: &mut PlannerState, inputs: &Inputs) -> (bool, bool) {
+    let plan = plan(state, &inputs.situation());
+    let is_due = plan.due.iter().any(|(step, _)| matches!(step, Step::Reconcile { .. }));
+    let mut findings = plan.report.findings.iter();
+    (is_due, findings.any(|it| it.code == FindingCode::VolumesDiffer))
+}
+
+#[test]
+fn a_copy_from_an_old_snapshot_is_reported_and_compared_at_once() {
+    let after_an_absence = [[900, 900], [900, 0], [900, 500]].as_slice();
+    let between_two_surveys = [[900, 900], [900, 500]].as_slice();
+    let newer_than_its_last_report = [[500, 500], [900, 0], [900, 700]].as_slice();
+    let under_a_new_leader = [[900, 0], [900, 500]].as_slice();
+    for rounds in [
+        after_an_absence,
+        between_two_surveys,
+        newer_than_its_last_report,
+        under_a_new_leader,
+    ] {
+        let (mut state, inputs, result) = after_sizes(rounds);
+        assert_eq!(result, (true, true), "{rounds:?}");
+        let holders = vec!["1".to_owned(), "2".to_owned()];
+        state.record_success(&Step::Reconcile { volume: 1, holders }, &inputs.topology, Moment::ZERO);
+        assert_eq!(comparison(&mut state, &inputs), (false, false), "{rounds:?}");
+    }
+}
+
+#[test]
+fn a_copy_that_returns_from_the_same_snapshot_again_is_compared_again() {
+    let (mut state, mut inputs, _) = after_sizes(&[[900, 900], [900, 500]]);
+    let holders = vec!["1".to_owned(), "2".to_owned()];
+    state.record_success(&Step::Reconcile { volume: 1, holders }, &inputs.topology, Moment::ZERO);
+    for (size, expected) in [(900, (false, false)), (500, (true, true))] {
+        let server = inputs.topology.servers.get_mut("2").unwrap();
+        server.volumes.get_mut(&1).unwrap().size = size;
+        assert_eq!(comparison(&mut state, &inputs), expected, "{size}");
+    }
+}
+
+#[test]
+fn writes_and_clean_restarts_cause_no_comparison() {
+    let heartbeats_at_different_times = [[500, 500], [900, 500], [900, 950]].as_slice();
+    let restart = [[900, 900], [900, 0], [900, 900], [950, 900]].as_slice();
+    let late_heartbeat = [[500, 500], [500, 0], [500, 900], [900, 900]].as_slice();
+    for rounds in [heartbeats_at_different_times, restart, late_heartbeat] {
+        assert_eq!(after_sizes(rounds).2, (false, false), "{rounds:?}");
     }
 }
 

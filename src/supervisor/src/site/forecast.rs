@@ -10,6 +10,7 @@ use quorate_api::rest::{
     ClusterStatus, EngineView, HostView, HostedRole, HostedServer, InferencePod, InferencePodState, NodeStateView,
     Outcome, PhaseView, RedisShardView, RedisStatus, SeaweedfsStatus, ServerView, Service, ServiceForecast, StatusView,
 };
+use quorate_model::FindingCode;
 use quorate_planner::mariadb::Outlook;
 
 use super::SqlOutlooks;
@@ -264,6 +265,10 @@ impl Loss<'_> {
         }
         if let Some(outcome) = stopped_sql {
             return predict(outcome, "the filers keep their entries in MariaDB");
+        }
+        let copies_differ = cluster.findings.iter().any(|it| it.code == FindingCode::VolumesDiffer);
+        if copies_differ && count(HostedRole::Volume).lost > 0 {
+            return predict(Outcome::Unknown, "the other copies may lack objects");
         }
         continues(if masters.lost > 0 {
             "if its master leads, uploads wait about 20 s for an election"

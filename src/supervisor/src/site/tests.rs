@@ -162,6 +162,18 @@ fn a_volume_with_one_copy_by_choice_changes_no_state() {
 }
 
 #[test]
+fn no_volume_server_can_be_spared_until_a_returned_copy_is_compared() {
+    let continues = |status: Value| {
+        let site = described(status).site.unwrap();
+        let mut forecast = site.host("db2").unwrap().forecast.iter();
+        forecast.any(|it| it.service == Service::S3 && it.outcome == Outcome::Continues)
+    };
+    let finding = json!([{"code": "volumes.differ", "severity": "warning", "problem": "", "repair": ""}]);
+    assert!(continues(healthy()));
+    assert!(!continues(with(healthy(), "/seaweedfs/0/troubles", finding)));
+}
+
+#[test]
 fn a_dead_host_is_the_headline_even_if_its_name_is_not_known() {
     // This supervisor has started since.
     let dead = with(without(healthy(), "db3"), "/clusters/0/nodes/2/host", Value::Null);

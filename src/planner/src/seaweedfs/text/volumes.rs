@@ -45,6 +45,10 @@ fn problem(found: &VolumeProblem<'_>) -> String {
              were written while copies moved",
             volumes_have(*volumes)
         ),
+        VolumeProblem::CopiesNotCompared { volumes } => format!(
+            "{} a copy that has returned and may lack objects",
+            volumes_have(*volumes)
+        ),
         VolumeProblem::TornCopies {
             volumes, example, at, ..
         } => format!(
@@ -96,6 +100,7 @@ fn remedy(found: &VolumeProblem<'_>) -> String {
     match found {
         VolumeProblem::TooManyCopies { .. }
         | VolumeProblem::CopiesDiffer { .. }
+        | VolumeProblem::CopiesNotCompared { .. }
         | VolumeProblem::TornCopies { unrepairable: 0, .. }
         | VolumeProblem::Irregular { unrepairable: 0, .. }
         | VolumeProblem::BelowPolicy { unrepairable: 0, .. }
