@@ -260,7 +260,7 @@ impl Loss<'_> {
                 return stops(self.is_single_point(&count, 2), format!("no {role} would be left"));
             }
         }
-        if let Some(stop) = self.volumes(cluster, count(HostedRole::Volume).left) {
+        if let Some(stop) = self.volumes(cluster, &count(HostedRole::Volume)) {
             return stop;
         }
         if let Some(outcome) = stopped_sql {
@@ -277,8 +277,8 @@ impl Loss<'_> {
         })
     }
 
-    /// Why S3 would not continue on the `left` healthy volume servers, if it would not.
-    fn volumes(&self, cluster: &SeaweedfsStatus, left: usize) -> Option<Prediction> {
+    /// Why S3 would not continue on the remaining volume servers, if it would not.
+    fn volumes(&self, cluster: &SeaweedfsStatus, servers: &Count) -> Option<Prediction> {
         let mut lost = cluster
             .members
             .iter()
@@ -289,18 +289,16 @@ impl Loss<'_> {
         };
         if loss.unreadable > 0 {
             let why = format!("{} volumes have no copy on another host", loss.unreadable);
-            let stop = stops(loss.unreplicated == loss.unreadable || left == 0, why);
+            let stop = stops(loss.unreplicated == loss.unreadable || servers.lost == servers.all, why);
             return Some(stop.risking("the objects in those volumes, unless its disk survives"));
         }
         if loss.unwritable > 0 {
             let why = format!("{} buckets could not get their minimum of copies", loss.unwritable);
-            return Some(stops(
-                loss.lacks_servers && left + 1 >= cluster.volume_servers.len(),
-                why,
-            ));
+            let are_all_in_use = (servers.left + servers.lost).min(cluster.volume_servers.len()) >= servers.all;
+            return Some(stops(loss.lacks_servers && are_all_in_use, why));
         }
         // The supervisors must lower the replication of new data.
-        let needs_decision = cluster.policies.iter().any(|it| it.copies > left);
+        let needs_decision = cluster.policies.iter().any(|it| it.copies > servers.left);
         self.inaction(EngineView::Seaweedfs, &cluster.name)
             .filter(|_| needs_decision)
     }

@@ -162,6 +162,23 @@ fn a_volume_with_one_copy_by_choice_changes_no_state() {
 }
 
 #[test]
+fn a_volume_server_is_no_single_point_just_because_the_others_are_down() {
+    let unreadable = json!({"unreadable": 6, "unreplicated": 0, "unwritable": 0, "lacks_servers": false});
+    let unwritable = json!({"unreadable": 0, "unreplicated": 0, "unwritable": 1, "lacks_servers": true});
+    for loss in [unreadable, unwritable] {
+        let mut status = with(healthy(), "/seaweedfs/0/volume_servers/0/without_host", loss);
+        let cluster = &mut status["seaweedfs"][0];
+        cluster["volume_servers"].as_array_mut().unwrap().truncate(1);
+        for member in cluster["members"].as_array_mut().unwrap() {
+            if member["role"] == "volume" && member["host"] != "db1" {
+                member["state"] = json!("down");
+            }
+        }
+        assert_eq!(stopped(&described(status), "db1"), [Service::S3]);
+    }
+}
+
+#[test]
 fn no_volume_server_can_be_spared_until_a_returned_copy_is_compared() {
     let continues = |status: Value| {
         let site = described(status).site.unwrap();
