@@ -42,8 +42,8 @@ pub(crate) struct Notifier {
     pending: Vec<Failover>,
     /// The sequence number of the last announcement that this supervisor has seen.
     sequence: u64,
-    /// When a state that is worse than the announced one was first and last seen.
-    worse: Option<(Moment, Moment)>,
+    /// For how long in total the state has been worse than the announced one, and when it last was.
+    worse: Option<(Duration, Moment)>,
     /// Since when the state has not been worse.
     stable_since: Option<Moment>,
     better_since: Option<Moment>,
@@ -108,7 +108,14 @@ impl Notifier {
         let is_worse = state > told || !down.is_subset(&announced.down);
         self.worse.take_if(|(_, last)| now.since(*last) > QUIET);
         if is_worse {
-            self.worse = Some((self.worse.map_or(now, |(first, _)| first), now));
+            // The good time between two short disturbances does not count, or a switchover would raise an alarm.
+            let total = self
+                .worse
+                .map_or(Duration::ZERO, |(total, last)| match self.stable_since {
+                    None => total + now.since(last),
+                    Some(_) => total,
+                });
+            self.worse = Some((total, now));
         }
         let is_better = !is_worse && (state < told || *down != announced.down);
         self.stable_since = (!is_worse).then(|| self.stable_since.unwrap_or(now));
@@ -141,7 +148,7 @@ impl Notifier {
     ) -> Option<(Kind, Option<String>)> {
         let has_lasted = |since: Option<Moment>, time| since.is_some_and(|at| input.now.since(at) >= time);
         if self.stable_since.is_none() {
-            self.worse.take_if(|(first, _)| has_lasted(Some(*first), HOLD))?;
+            self.worse.take_if(|(total, _)| *total >= HOLD)?;
             (announced.state, announced.down) = (Some(state), down);
             return Some((Kind::Worsened, None));
         }

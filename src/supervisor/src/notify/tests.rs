@@ -112,6 +112,17 @@ fn a_flapping_host_is_one_message_and_a_second_host_is_another() {
 }
 
 #[test]
+fn a_switchover_soon_after_a_short_disturbance_is_no_message() {
+    let (mut sender, changing) = (
+        Sender::default(),
+        with(healthy(), "/clusters/0/phase", json!("revoking")),
+    );
+    for (seconds, status) in [(5, &changing), (15, &healthy()), (1, &changing), (60, &healthy())] {
+        assert_eq!(sender.kinds(seconds, status), []);
+    }
+}
+
+#[test]
 fn a_supervisor_without_a_quorum_sends_too() {
     let (mut sender, alone) = (Sender::default(), with(healthy(), "/clusters/0/quorum", json!(false)));
     assert_eq!(sender.kinds(600, &as_follower(alone)), [Kind::QuorumLost]);
