@@ -103,7 +103,7 @@ impl Recorder {
 }
 
 /// A failover can be over before its host is known to be down. This gives the latest outages that cause, except one that
-/// began long before and is over.
+/// began long before and is over, or that already names a host.
 fn blame_hosts(timeline: &mut Timeline, sample: &Sample) {
     let since = sample.now.saturating_sub(DOWN_BRIDGE_MS);
     for &service in sample.readings.keys() {
@@ -112,6 +112,7 @@ fn blame_hosts(timeline: &mut Timeline, sample: &Sample) {
             .filter(|span| span.from > since || span.to + UP_BRIDGE_MS > sample.now);
         for span in Vec::from_iter(recent.cloned()) {
             let verdict = match span.verdict {
+                Verdict::Suspected(known) | Verdict::Down(known) if known.names_host => continue,
                 Verdict::Suspected(_) => Verdict::Suspected(cause(sample, "")),
                 Verdict::Down(_) => Verdict::Down(cause(sample, "")),
                 Verdict::Off | Verdict::Up => continue,

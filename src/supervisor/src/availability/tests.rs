@@ -161,6 +161,21 @@ fn a_host_is_not_blamed_for_a_long_outage_that_ended_before_its_loss() {
 }
 
 #[test]
+fn maintenance_of_a_dead_host_does_not_change_the_cause_of_its_outage() {
+    let mut timeline = Timeline::default();
+    run(&mut timeline, 0..100, |second, sample| {
+        let cause = if second < 42 {
+            "db1 is down"
+        } else {
+            "db1 is down for maintenance"
+        };
+        sample.host_cause = (second >= 26).then(|| cause.to_owned());
+        if (20..40).contains(&second) { silent() } else { WORKS }
+    });
+    assert_eq!(reported(&timeline, 100).outages[0].cause, "db1 is down");
+}
+
+#[test]
 fn a_supervisor_that_is_cut_off_adds_no_outage_and_hides_none() {
     let (mut isolated, mut leader) = (Timeline::default(), Timeline::default());
     run(&mut isolated, 0..100, |second, sample| {
