@@ -81,7 +81,10 @@ pub(super) async fn run(console: Console, global: &Global, options: MaintenanceO
         why,
         dry_run,
     };
-    let reply = client.maintenance(&request).await.map_err(problem)?;
+    let reply = match client.maintenance(&request).await {
+        Ok(reply) => reply,
+        Err(error) => return Err(with_host_hint(problem(error), &of_site, &request.node).await),
+    };
     for warning in before
         .iter()
         .flat_map(|status| plan::node_warnings(status, &reply, &request.node))
@@ -101,6 +104,19 @@ pub(super) async fn run(console: Console, global: &Global, options: MaintenanceO
         });
     }
     Ok(exit)
+}
+
+/// Points to `--host` if the refused name is that of a machine.
+async fn with_host_hint(mut error: anyhow::Error, client: &Client, name: &str) -> anyhow::Error {
+    if let Some(problem) = error.downcast_mut::<Problem>().filter(|it| it.exit == Exit::Refused)
+        && let Ok(StatusView { site: Some(site), .. }) = client.status().await
+        && site
+            .host(name)
+            .is_some_and(|host| host.servers.iter().all(|it| it.name != name))
+    {
+        problem.remedy = format!("{name} is a machine: give `--host {name}`");
+    }
+    error
 }
 
 async fn wait_for_handover(client: Client, reply: &OperationReply, node: &str) -> Result<(), Problem> {

@@ -125,6 +125,8 @@ fn a_dead_host_is_one_message_and_one_line_of_the_status() {
     assert!(code == 5 && out.contains("STOPS"), "{out}");
     let (code, _, err) = cli(&lab, &format!("maintenance start --host {other}"));
     assert!(code == 4 && err.contains("SQL lab would stop"), "{err}");
+    let (code, _, err) = cli(&lab, &format!("maintenance start {host}"));
+    assert!(code == 4 && err.contains(&format!("give `--host {host}`")), "{err}");
     assert_eq!(cli(&lab, &format!("maintenance start --host {host}")).0, 0);
 
     assert_eq!(cli(&lab, &format!("lab restart --host {host}")).0, 0);
