@@ -86,6 +86,11 @@ impl HangDetector {
         self.stale.observe(topology, hung_recently, now);
     }
 
+    /// Records that a host is fenced for its network. Volumes that have just lacked a copy may then refuse writes.
+    pub fn record_bad_network(&mut self) {
+        self.stale.record_bad_network();
+    }
+
     /// Restores the committed fences, and fences the volumes that gained a copy after the last commit.
     pub fn restore(&mut self, state: &State, topology: &Topology, now: Moment, unix: UnixMillis) {
         for (id, until) in state.fences.iter() {

@@ -1,12 +1,12 @@
 //! Tracks volumes whose servers may have cached a stale list of the other copies, and would then refuse writes.
 //!
 //! A volume server looks up that list on a write and caches it for ten minutes, even if it is incomplete. It becomes
-//! stale when a copy moves. It is wrong from the start if a write arrives while a copy is missing, and a hung server
-//! delays writes until exactly that moment.
+//! stale when a copy moves. It is wrong from the start if a write arrives while a copy is missing. A hung server
+//! delays writes until exactly that moment. So does a bad network, which also makes the masters drop running servers.
 //!
 //! Inputs: successive topologies. Rule: after either event, a volume is stale for the cache's lifetime.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_model::Moment;
@@ -14,6 +14,8 @@ use quorate_model::seaweedfs::{Topology, VolumeId, VolumeMap};
 
 /// How long a volume server caches a list, plus a margin.
 const LOCATION_CACHE_TTL: Duration = Duration::from_secs(610);
+/// A bad network is detected within this time.
+const DETECTED_WITHIN: Duration = Duration::from_secs(30);
 
 /// The volumes with stale location caches. Every supervisor derives them itself, regardless of which one moved a copy.
 #[derive(Debug, Clone, Default)]
@@ -22,8 +24,10 @@ pub(super) struct StaleLocations {
     last_listed_at: VolumeMap<Moment>,
     /// The holders of each volume when it last took writes.
     holders: VolumeMap<Vec<String>>,
-    /// Volumes that lacked a copy while a server hung, and have taken no writes since.
-    incomplete_during_hang: BTreeSet<VolumeId>,
+    /// Volumes that lacked a copy while writes were delayed, and have taken no writes since.
+    incomplete_during_delays: BTreeSet<VolumeId>,
+    /// When other volumes last lacked a copy, if that was recently.
+    incomplete_at: BTreeMap<VolumeId, Moment>,
     until: VolumeMap<Moment>,
 }
 
@@ -37,20 +41,29 @@ impl StaleLocations {
         self.last_listed_at
             .retain(|_, then| now.since(*then) < LOCATION_CACHE_TTL);
         self.holders.retain(|id, _| self.last_listed_at.contains_key(id));
-        self.incomplete_during_hang
+        self.incomplete_during_delays
             .retain(|id| self.last_listed_at.contains_key(id));
+        self.incomplete_at.retain(|_, then| now.since(*then) < DETECTED_WITHIN);
         for id in volumes {
             let holders = topology.holders(id);
             let differs = self.holders.get(&id).is_some_and(|before| *before != holders);
             if topology.takes_writes(id) {
-                if self.incomplete_during_hang.remove(&id) || differs {
+                if self.incomplete_during_delays.remove(&id) || differs {
                     self.add(id, now);
                 }
                 self.holders.insert(id, holders);
             } else if differs && is_any_server_hung {
-                self.incomplete_during_hang.insert(id);
+                self.incomplete_during_delays.insert(id);
+            } else if differs {
+                self.incomplete_at.insert(id, now);
             }
         }
+    }
+
+    /// Records that the network is bad, and may have been so before it was detected.
+    pub(super) fn record_bad_network(&mut self) {
+        let incomplete = std::mem::take(&mut self.incomplete_at);
+        self.incomplete_during_delays.extend(incomplete.into_keys());
     }
 
     pub(super) fn add(&mut self, volume: VolumeId, now: Moment) {

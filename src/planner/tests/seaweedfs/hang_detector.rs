@@ -129,6 +129,28 @@ fn a_volume_is_fenced_after_a_hang_or_any_repair_but_not_after_a_restart() {
     assert!(!is_fenced_after(1, &["1", "2"]));
 }
 
+#[test]
+fn a_volume_is_fenced_if_the_masters_dropped_a_running_server_over_a_bad_network() {
+    // The masters lack server 1 from second 100 to 105.
+    let fenced = |bad_network_at: u64| {
+        let mut detector = HangDetector::default();
+        for second in 0..200 {
+            let mut topology = cluster();
+            topology
+                .servers
+                .retain(|it, _| it != "1" || !(100..105).contains(&second));
+            detector.observe(&topology, at(second));
+            if second == bad_network_at {
+                detector.record_bad_network();
+            }
+        }
+        assert!(detector.volumes_to_fence(&cluster(), at(800)).is_empty());
+        Vec::from_iter(detector.volumes_to_fence(&cluster(), at(700)).into_keys())
+    };
+    assert_eq!([102, 120].map(fenced), [[1], [1]]);
+    assert!([50, 150].map(fenced).iter().all(Vec::is_empty));
+}
+
 /// Server 1 is fenced at second 0.
 fn fenced() -> HangDetector {
     let (mut detector, server_1) = (HangDetector::default(), BTreeSet::from(["1".to_owned()]));

@@ -102,6 +102,9 @@ impl Fencing {
             now: cx.now,
         });
         let fences = self.outliers.host_fences();
+        if !fences.hosts.is_empty() {
+            self.detector.record_bad_network();
+        }
         if cx.leads && fences != *committed && !is_pending(cx, |it| matches!(it, Change::HostFences(_))) {
             effects.propose(Change::HostFences(fences), None);
         }
