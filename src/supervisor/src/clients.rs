@@ -16,6 +16,8 @@ const QUIET_CURRENT_FOR: Duration = QUIET_INTERVAL.saturating_mul(3);
 /// The most reports with a fault that are kept, and the most without. The limits are equal, so that dropping the rest
 /// never turns a minority of complaining routers into a majority.
 const REPORTS_MAX: usize = 1024;
+/// A request still waits if its router has seen it wait this recently.
+const STILL_WAITING_MS: u64 = 1000;
 
 /// The current reports of all routers.
 #[derive(Debug, Default)]
@@ -44,9 +46,11 @@ pub(crate) struct Received {
 impl ClientReports {
     pub(crate) fn receive(&self, now: Moment, linked_as: &str, Report { router, clusters }: Report) {
         let mut reports = self.current(now);
-        for (position, report) in clusters.into_iter().take(CLUSTERS_MAX).enumerate() {
+        for (position, mut report) in clusters.into_iter().take(CLUSTERS_MAX).enumerate() {
             let key = (router.clone(), position);
-            reports.faulty.remove(&key);
+            // A client that repeats a failed request waits again, and its router calls that wait long only after seconds.
+            let was_affected = (reports.faulty.remove(&key)).is_some_and(|it| it.report.affects_clients());
+            report.has_long_waits |= was_affected && report.delay.is_some_and(|it| it.ended_ms_ago < STILL_WAITING_MS);
             reports.quiet.remove(&key);
             let kept = if report.has_fault() {
                 &mut reports.faulty
@@ -98,5 +102,39 @@ impl Received {
     pub(crate) fn is_about(&self, addresses: &BTreeSet<&str>) -> bool {
         let mut named = self.report.addresses.iter().chain(&self.report.failing);
         named.any(|it| addresses.contains(it.as_str()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_are_affected_for_as_long_as_requests_wait_after_a_failure() {
+        let reports = ClientReports::default();
+        let is_affected = |has_failures: bool, ended_ms_ago: u64| {
+            let report = ClusterReport {
+                engine: EngineView::Seaweedfs,
+                addresses: BTreeSet::new(),
+                has_failures,
+                has_long_waits: false,
+                delay: Some(Delay {
+                    began_ms_ago: 2800,
+                    ended_ms_ago,
+                }),
+                failing: BTreeSet::new(),
+                reachable: BTreeSet::new(),
+                unreachable: BTreeSet::new(),
+            };
+            let (router, clusters) = ("r1".into(), vec![report]);
+            reports.receive(Moment::ZERO, "main", Report { router, clusters });
+            let received = reports.during_fault(EngineView::Seaweedfs, Moment::ZERO);
+            received.iter().any(|it| it.report.affects_clients())
+        };
+        assert!(!is_affected(false, 100), "a short wait alone is no fault");
+        assert!(is_affected(true, 100));
+        assert!(is_affected(false, 100));
+        assert!(is_affected(false, 100));
+        assert!(!is_affected(false, 1500));
     }
 }
