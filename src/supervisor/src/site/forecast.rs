@@ -216,10 +216,21 @@ impl Loss<'_> {
         let count = self.count(|it| it.service == Service::Redis && it.cluster == cluster.name);
         let addresses = BTreeSet::from_iter(cluster.members.iter().map(|it| without_port(&it.address)));
         let is_single_point = cluster.members.len() < 2 * cluster.shards.len() || addresses.len() == 1;
-        if count.left * 2 < count.all {
-            let is_crowded = count.lost * 2 > count.all;
-            return stops(is_crowded, "fewer than half of the servers would be left");
+        let prediction = self.redis_takeovers(cluster, &shards, is_single_point);
+        if count.left * 2 >= count.all {
+            return prediction;
         }
+        let is_crowded = count.lost * 2 > count.all;
+        Prediction {
+            at_risk: prediction.at_risk,
+            ..stops(is_crowded, "fewer than half of the servers would be left")
+        }
+    }
+
+    /// Whether replicas would take over from the lost masters of these `shards`.
+    fn redis_takeovers(&self, cluster: &RedisStatus, shards: &[&RedisShardView], is_single_point: bool) -> Prediction {
+        let member = |address: &String| cluster.members.iter().find(|it| it.address == *address);
+        let is_lost = |it: &ServerView| self.is_lost(Service::Redis, &cluster.name, &it.name);
         // Redis's own election needs a majority of the masters.
         let can_elect = shards.len() * 2 < cluster.shards.len();
         let manual = (!cluster.automatic).then(|| stops(true, "`repair` is `manual`"));

@@ -162,6 +162,18 @@ fn a_volume_with_one_copy_by_choice_changes_no_state() {
 }
 
 #[test]
+fn the_second_lost_host_risks_the_keys_whose_replica_was_on_the_first() {
+    let site = described(without(healthy(), "db2")).site.unwrap();
+    let mut forecast = site.host("db1").unwrap().forecast.iter();
+    let redis = forecast.find(|it| it.service == Service::Redis).unwrap();
+    assert_eq!(redis.outcome, Outcome::Stops);
+    assert_eq!(
+        redis.at_risk.as_deref(),
+        Some("the keys of slots 1, unless its disk survives")
+    );
+}
+
+#[test]
 fn a_volume_server_is_no_single_point_just_because_the_others_are_down() {
     let unreadable = json!({"unreadable": 6, "unreplicated": 0, "unwritable": 0, "lacks_servers": false});
     let unwritable = json!({"unreadable": 0, "unreplicated": 0, "unwritable": 1, "lacks_servers": true});
