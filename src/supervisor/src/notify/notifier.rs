@@ -18,6 +18,8 @@ use crate::site::down_hosts;
 pub(super) const HOLD: Duration = Duration::from_secs(15);
 /// A worse state is forgotten once it has not recurred for this long, so that a flapping host is reported.
 const QUIET: Duration = Duration::from_secs(30);
+/// A supervisor that was cut off has polled every server again after this time.
+const VIEW_RENEWED_AFTER: Duration = Duration::from_secs(5);
 const DAY_MS: u64 = 86_400_000;
 /// A follower drops a failover after this time, if the leader has not sent it.
 const PENDING_FOR: Duration = Duration::from_mins(2);
@@ -49,6 +51,7 @@ pub(crate) struct Notifier {
     better_since: Option<Moment>,
     no_quorum_since: Option<Moment>,
     has_sent_no_quorum: bool,
+    quorum_regained_at: Option<Moment>,
 }
 
 impl Notifier {
@@ -125,6 +128,9 @@ impl Notifier {
     fn about_quorum(&mut self, status: &StatusView, now: Moment) -> Option<(Kind, Option<String>)> {
         let me = &status.answered_by;
         if status.has_quorum() {
+            self.quorum_regained_at.get_or_insert(now);
+            self.quorum_regained_at
+                .take_if(|at| now.since(*at) >= VIEW_RENEWED_AFTER)?;
             (self.no_quorum_since, self.has_sent_no_quorum) = (None, false);
             return Some((
                 Kind::QuorumRegained,
@@ -132,10 +138,11 @@ impl Notifier {
             ));
         }
         // Its view may be that of a host which is cut off, and must not count once it leads again.
-        (self.worse, self.better_since) = (None, None);
+        (self.worse, self.better_since, self.quorum_regained_at) = (None, None, None);
         let is_due = now.since(*self.no_quorum_since.get_or_insert(now)) >= HOLD && !self.has_sent_no_quorum;
         self.has_sent_no_quorum |= is_due;
-        is_due.then(|| (Kind::QuorumLost, Some(format!("supervisor {me} has lost its quorum"))))
+        let text = || format!("supervisor {me} has lost its quorum, and may itself be cut off");
+        is_due.then(|| (Kind::QuorumLost, Some(text())))
     }
 
     /// The leader's decision, with the text that precedes the overall summary.

@@ -126,7 +126,11 @@ fn a_switchover_soon_after_a_short_disturbance_is_no_message() {
 fn a_supervisor_without_a_quorum_sends_too() {
     let (mut sender, alone) = (Sender::default(), with(healthy(), "/clusters/0/quorum", json!(false)));
     assert_eq!(sender.kinds(600, &as_follower(alone)), [Kind::QuorumLost]);
-    assert_eq!(sender.kinds(600, &healthy()), [Kind::QuorumRegained]);
+    // Its last polls are from the time when it was cut off.
+    assert_eq!(sender.kinds(3, &with(healthy(), "/redis/0/served", json!(0))), []);
+    let messages = sender.sees(600, &healthy());
+    let sent = Vec::from_iter(messages.iter().map(|it| (it.kind, it.state)));
+    assert_eq!(sent, [(Kind::QuorumRegained, Health::Healthy)]);
 }
 
 #[test]
