@@ -53,6 +53,9 @@ class Image:
         return self
 
     def write(self, archive, entrypoint):
+        # An image has no ld.so.conf, through which this machine finds libraries such as those of a newer GCC.
+        for library in self.libraries & self.files.keys():
+            self.files.setdefault(f"/lib/x86_64-linux-gnu/{Path(library).name}", self.files[library])
         layer = io.BytesIO()
         with tarfile.open(fileobj=layer, mode="w") as tar:
             for folder in sorted({parent for path in self.files for parent in Path(path).parents[:-1]} | {Path("/tmp")}):
