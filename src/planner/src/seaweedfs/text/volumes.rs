@@ -20,12 +20,7 @@ impl From<VolumeProblem<'_>> for Finding {
 
 fn problem(found: &VolumeProblem<'_>) -> String {
     match found {
-        VolumeProblem::TooFewCopies { volumes, fewest: 1, .. } => {
-            format!("{} too few copies, down to a single one", volumes_have(*volumes))
-        }
-        VolumeProblem::TooFewCopies { volumes, fewest, .. } => {
-            format!("{} too few copies, but {fewest} at least", volumes_have(*volumes))
-        }
+        VolumeProblem::TooFewCopies { volumes, fewest, .. } => too_few_copies(*volumes, *fewest),
         VolumeProblem::TooManyCopies { volumes } => {
             format!("{} too many copies, which stops writes there", volumes_have(*volumes))
         }
@@ -92,6 +87,13 @@ fn problem(found: &VolumeProblem<'_>) -> String {
         } => format!(
             "{volumes} erasure-coded volumes would be lost with one server: {example}, for example, with {server}"
         ),
+    }
+}
+
+fn too_few_copies(volumes: usize, fewest: usize) -> String {
+    match fewest {
+        1 => format!("{} too few copies, down to a single one", volumes_have(volumes)),
+        _ => format!("{} too few copies, but {fewest} at least", volumes_have(volumes)),
     }
 }
 
