@@ -51,7 +51,7 @@ impl Host {
         }
         obstacles.iter().for_each(|it| self.warn(it));
         let is_down = host.state == HostState::Down;
-        let all_accepted = self.set_mode(host, true, force || is_down).await?;
+        let all_accepted = self.set_mode(&status, true, force || is_down).await?;
         if self.reason.dry_run {
             return self
                 .finish(&format!("nothing was changed; {name} can be taken out of service"))
@@ -71,7 +71,7 @@ impl Host {
 
     pub(super) async fn end(&self, limit: Duration) -> anyhow::Result<Exit> {
         let (name, status) = (&self.name, self.status().await?);
-        self.set_mode(find_host(&status, name)?, false, false).await?;
+        self.set_mode(&status, false, false).await?;
         if self.reason.dry_run {
             return self.finish("nothing was changed").await;
         }
@@ -108,15 +108,23 @@ impl Host {
 
     /// Returns whether the supervisors have accepted the change for every server. Unless `is_lenient`, a refusal is an
     /// error.
-    async fn set_mode(&self, host: &HostView, on: bool, is_lenient: bool) -> anyhow::Result<bool> {
-        let servers = plan::servers_to_change(host, on);
+    async fn set_mode(&self, status: &StatusView, on: bool, is_lenient: bool) -> anyhow::Result<bool> {
+        let servers = plan::servers_to_change(find_host(status, &self.name)?, on);
         // One agent can run several SeaweedFS roles.
-        let nodes = BTreeSet::from_iter(servers.filter_map(|it| Some((it.service.engine()?, &it.cluster, &it.name))));
+        let nodes = servers.filter_map(|it| {
+            Some((
+                it.service.engine()?,
+                &it.cluster,
+                &it.name,
+                plan::stable_name(status, it),
+            ))
+        });
+        let nodes = BTreeSet::from_iter(nodes);
         let mut all_accepted = true;
-        for (engine, cluster, node) in nodes {
+        for (engine, cluster, node, stable_name) in nodes {
             let request = MaintenanceRequest {
                 cluster: Some(format!("{}/{cluster}", engine.key())),
-                node: node.clone(),
+                node: stable_name.to_owned(),
                 on,
                 why: self.reason.why.clone(),
                 dry_run: self.reason.dry_run,

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use quorate_api::rest::{
-    HostState, HostView, HostedRole, HostedServer, NodeStateView, OperationReply, Outcome, PhaseView, ServerView,
-    Service, ServiceForecast, StatusView,
+    HostState, HostView, HostedRole, HostedServer, NodeStateView, OperationReply, Outcome, PhaseView, RedisStatus,
+    ServerView, Service, ServiceForecast, StatusView,
 };
 
 fn hosts(status: &StatusView) -> impl Iterator<Item = &HostView> {
@@ -52,6 +52,16 @@ pub(super) fn obstacles(status: &StatusView, host: &HostView) -> Vec<String> {
 pub(super) fn servers_to_change(host: &HostView, on: bool) -> impl Iterator<Item = &HostedServer> {
     let changed = host.servers.iter().filter(move |it| it.maintenance != on);
     changed.filter(move |it| !(on && matches!(it.role, HostedRole::Filer | HostedRole::Gateway)))
+}
+
+/// How a request names a server. A Redis server is named by its node id, because a pod that restarts gets a new address.
+pub(super) fn stable_name<'a>(status: &'a StatusView, server: &'a HostedServer) -> &'a str {
+    let is_own = |it: &&RedisStatus| server.service == Service::Redis && it.name == server.cluster;
+    let mut members = status.redis.iter().filter(is_own).flat_map(|it| &it.members);
+    let id = members
+        .find(|it| it.name == server.name)
+        .and_then(|it| it.id.as_deref());
+    id.unwrap_or(&server.name)
 }
 
 /// What would stop with the host of a node that enters maintenance mode.
@@ -174,5 +184,31 @@ mod tests {
         };
         assert_eq!(changed(true), ["volume"]);
         assert_eq!(changed(false), ["volume", "filer", "gateway"]);
+    }
+
+    #[test]
+    fn a_redis_server_is_named_by_its_id_and_not_by_its_address() {
+        let cluster = |name: &str, id: &str| {
+            let member = json!({
+                "name": "10.0.0.8:6379", "id": id, "address": "10.0.0.8:6379", "host": "n1", "role": "replica",
+                "state": "down", "detail": "", "maintenance": true,
+            });
+            json!({
+                "name": name, "served": 16384, "shards": [], "members": [member], "troubles": [], "automatic": true,
+                "repairs": [], "at_unix_ms": 0,
+            })
+        };
+        let redis = [cluster("cache", "aaaa"), cluster("queues", "bbbb")];
+        let status = json!({"answered_by": "s1", "from_leader": true, "clusters": [], "redis": redis});
+        let status: StatusView = serde_json::from_value(status).unwrap();
+        let name = |service: &str, cluster: &str, name: &str| {
+            let server = json!({
+                "service": service, "cluster": cluster, "name": name, "role": "replica", "state": "down", "maintenance": true,
+            });
+            stable_name(&status, &serde_json::from_value(server).unwrap()).to_owned()
+        };
+        assert_eq!(name("redis", "cache", "10.0.0.8:6379"), "aaaa");
+        assert_eq!(name("redis", "queues", "10.0.0.8:6379"), "bbbb");
+        assert_eq!(name("sql", "cache", "db1"), "db1");
     }
 }
