@@ -1,4 +1,4 @@
-//! A master is stopped while its replica is not ready.
+//! The planned stop of a master, also while its replica is not ready.
 
 use std::fs;
 use std::time::UNIX_EPOCH;
@@ -20,6 +20,32 @@ fn has_logged(server: &Server, words: &str) -> Result<bool> {
 fn stall(master: &Server, replica: &Server) -> Result<()> {
     replica.signal(Signal::STOP)?;
     master.call("CLIENT KILL TYPE replica").map(drop)
+}
+
+/// A busy router learns of a handover at once, from a redirection. An idle one does not.
+///
+/// Scenario: A Redis master is stopped, hands over, and takes seconds to exit. A write through a router that was idle until
+/// then succeeds.
+#[test]
+fn an_idle_router_sends_no_write_to_a_former_master_that_is_exiting() -> Result<()> {
+    let mut cluster = with_agents()?;
+    let increment = format!("INCR {TAG}counter");
+    ensure!(cluster.call(&increment)? == "1");
+    Cluster::replicated(cluster.master())?;
+    // Supervisors would often prompt the router to poll.
+    (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
+    let master = cluster.master();
+    let delay = 3_000_000 / master.call("DBSIZE")?.parse::<u64>()?;
+    master.call(&format!(
+        "CONFIG SET shutdown-on-sigterm save rdb-key-save-delay {delay}"
+    ))?;
+    master.terminate()?;
+    until("the last snapshot", || {
+        has_logged(master, "Saving the final RDB snapshot")
+    })?;
+    ensure!(cluster.call(&increment)? == "2");
+    ensure!(cluster.replica().leads()?);
+    Ok(())
 }
 
 /// The agent must record the offset gap after a planned stop as after a crash, or the next start promotes the replica.

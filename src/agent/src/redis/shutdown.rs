@@ -13,10 +13,14 @@ use crate::host::process::Process;
 
 /// How long a handover, and the count of the keys, are retried. A server may stall briefly, as while it syncs a file.
 const RETRY_MAX: Duration = Duration::from_secs(3);
+/// How long a former master keeps answering with redirections. An idle router learns of the handover only by its next
+/// poll, within 1.3 s. It cannot know whether a write that it has sent to an exiting server has run.
+const REDIRECT_FOR: Duration = Duration::from_millis(1500);
 
 /// Hands over to a replica if possible, then stops the server.
 pub(super) async fn stop(agent: &Agent, server: &mut Process) -> Result<ExitStatus, ServeError> {
-    let deadline = Instant::now() + RETRY_MAX;
+    let is_master = || agent.data_dir.membership().is_some_and(|(own, _)| owns_slots(&own));
+    let (was_master, deadline) = (is_master(), Instant::now() + RETRY_MAX);
     while let Some((own, _)) = agent.data_dir.membership() {
         let observations = agent.poll_cluster().await;
         if let Some(step) = agent.decide(|rules| rules.hand_over(&own.id, &observations)) {
@@ -32,7 +36,11 @@ pub(super) async fn stop(agent: &Agent, server: &mut Process) -> Result<ExitStat
         }
         sleep(POLL_EVERY).await;
     }
-    if agent.data_dir.membership().is_some_and(|(own, _)| owns_slots(&own)) {
+    if was_master && !is_master() {
+        sleep(REDIRECT_FOR).await;
+    }
+    // It may have been promoted again meanwhile.
+    if is_master() {
         agent.stopped_without_keys.set(has_no_keys(agent).await);
     }
     server.stop().await
