@@ -28,7 +28,7 @@ fn stall(master: &Server, replica: &Server) -> Result<()> {
 /// then succeeds.
 #[test]
 fn an_idle_router_sends_no_write_to_a_former_master_that_is_exiting() -> Result<()> {
-    let mut cluster = with_agents()?;
+    let cluster = with_agents()?;
     let increment = format!("INCR {TAG}counter");
     ensure!(cluster.call(&increment)? == "1");
     Cluster::replicated(cluster.master())?;
