@@ -41,8 +41,14 @@ impl Browser {
             http: reqwest::Client::new(),
             session: format!("http://127.0.0.1:{}/session", port.unwrap()),
         };
-        // The browser does not trust the lab's CA.
-        let arguments = ["--headless=new", "--no-sandbox", "--ignore-certificate-errors"];
+        let arguments = [
+            "--headless=new",
+            "--no-sandbox",
+            // The browser does not trust the lab's CA.
+            "--ignore-certificate-errors",
+            // A small laptop's screen. The default window shows only 437 pixels of a page.
+            "--window-size=1366,768",
+        ];
         let capabilities = json!({"capabilities": {"alwaysMatch": {"goog:chromeOptions": {"args": arguments}}}});
         let id = browser.post("", &capabilities)["sessionId"]
             .as_str()
