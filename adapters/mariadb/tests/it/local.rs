@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use mysql_async::prelude::Queryable;
-use quorate_mariadb::act::{arm_semi_sync, salvage, stop_receiving};
+use quorate_mariadb::act::{arm_semi_sync, salvage, set_semi_sync, stop_receiving};
 use quorate_mariadb::doctor::{Role, run_checks};
 use quorate_model::mariadb::{GtidSet, HISTORY_DOMAIN};
 
@@ -78,7 +78,7 @@ async fn a_report_on_temporary_tables_breaks_no_replica() {
     replicates_to_all(&mut nodes, 1).await;
 }
 
-/// Crash recovery completes an interrupted DDL statement under a local GTID. It takes a few kills to interrupt one.
+/// Crash recovery completes a DDL statement under a local GTID if it changed the table but did not reach the binlog.
 #[tokio::test(flavor = "multi_thread")]
 async fn ddl_that_only_this_server_completed_is_reported() {
     let mut node = Node::started("m1", 1).await;
@@ -91,47 +91,51 @@ async fn ddl_that_only_this_server_completed_is_reported() {
     ] {
         app.query_drop(sql).await.unwrap();
     }
-    for kill in 1..=60_u64 {
-        let mut app = node.app().await;
-        let alter = tokio_util::task::TaskTracker::new().spawn(async move {
-            loop {
-                for sql in [
-                    "ALTER TABLE app.f ADD CONSTRAINT k FOREIGN KEY (p) REFERENCES app.p (id)",
-                    "ALTER TABLE app.f DROP FOREIGN KEY k",
-                    "ALTER TABLE app.f ADD COLUMN c INT DEFAULT 1, ALGORITHM=COPY",
-                    "ALTER TABLE app.f DROP COLUMN c",
-                ] {
-                    match app.query_drop(sql).await {
-                        // Refused because of leftovers from the previous kill.
-                        Ok(()) | Err(mysql_async::Error::Server(_)) => {}
-                        Err(_) => return,
-                    }
-                }
-            }
-        });
-        tokio::time::sleep(Duration::from_millis(40 + kill * 7 % 60)).await;
-        node.kill().await;
-        alter.await.unwrap();
-        node.start().await;
-        let observation = node.observe().await;
-        if let Some(divergence) = observation.divergence {
-            println!("finished at kill {kill}: {divergence}");
-            assert!(
-                divergence.starts_with("carried out 1000000000-1-") && divergence.contains("ALTER TABLE app.f"),
-                "{divergence}"
-            );
-            assert_eq!(observation.binlog_state.iter().next().unwrap().domain, HISTORY_DOMAIN);
-            // Still reported after its binlog is purged.
-            node.admin().await.query_drop("FLUSH BINARY LOGS").await.unwrap();
-            node.kill().await;
-            node.start().await;
-            assert_eq!(node.observe().await.divergence, Some(divergence));
-            return;
-        }
-        assert!(observation.local.is_empty(), "{observation:?}");
-        open_alone(&node).await;
+    // Without a replica the first commit waits, and the second holds the binlog's lock while it queues behind it.
+    set_semi_sync(node.session(), true, LIMIT).await.unwrap();
+    let (clients, mut blocked) = (tokio_util::task::TaskTracker::new(), Vec::new());
+    for (sql, state) in [
+        ("INSERT INTO app.p VALUES (1)", "Waiting for semi-sync ACK%"),
+        ("INSERT INTO app.p VALUES (2)", "Commit"),
+        (
+            "ALTER TABLE app.f ADD COLUMN c INT DEFAULT 1, ALGORITHM=COPY",
+            "Writing to binlog",
+        ),
+    ] {
+        let (mut app, size) = (node.app().await, binlog_size(&node));
+        blocked.push(clients.spawn(async move { app.query_drop(sql).await }));
+        let find =
+            format!("SELECT id FROM information_schema.processlist WHERE info = '{sql}' AND state LIKE '{state}'");
+        until(state, || async {
+            let has_lock = state != "Commit" || binlog_size(&node) > size;
+            has_lock && !node.query::<u64>(&find).await.is_empty()
+        })
+        .await;
     }
-    panic!("no DDL statement was completed by crash recovery");
+    node.kill().await;
+    for statement in blocked {
+        assert!(statement.await.unwrap().is_err());
+    }
+    node.start().await;
+    let observation = node.observe().await;
+    let divergence = observation.divergence.expect("crash recovery completes the statement");
+    assert!(
+        divergence.starts_with("carried out 1000000000-1-") && divergence.contains("ALTER TABLE app.f"),
+        "{divergence}"
+    );
+    assert_eq!(observation.binlog_state.iter().next().unwrap().domain, HISTORY_DOMAIN);
+    // Still reported after its binlog is purged.
+    node.admin().await.query_drop("FLUSH BINARY LOGS").await.unwrap();
+    node.kill().await;
+    node.start().await;
+    assert_eq!(node.observe().await.divergence, Some(divergence));
+}
+
+/// The bytes in all binlog files. `SHOW MASTER STATUS` would wait for the binlog's lock.
+fn binlog_size(node: &Node) -> u64 {
+    let index = std::fs::read_to_string(node.layout.binlog_index()).unwrap();
+    let size = |file| node.layout.datadir().join(file).metadata().unwrap().len();
+    index.lines().map(size).sum()
 }
 
 /// Opens the server as an unprotected primary.
