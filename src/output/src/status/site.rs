@@ -51,15 +51,15 @@ fn rotations(page: &mut Page, site: &SiteView) {
     for (stage, advice) in [
         (
             RotationStage::Preparing,
-            "the new value does not work everywhere yet; wait for `quorate secrets rotate`, or repeat it",
+            "the new value does not work everywhere yet; wait for `quorate secrets rotate DIR NAME`, or repeat it",
         ),
         (
             RotationStage::Switching,
-            "the old value still works; end it with `quorate secrets rotate --finish`",
+            "the old value still works; end it with `quorate secrets rotate DIR NAME --finish`",
         ),
         (
             RotationStage::Revoking,
-            "some servers may still accept the old value; wait for `quorate secrets rotate --finish`, or repeat it",
+            "some servers may still accept the old value; wait for `quorate secrets rotate DIR NAME --finish`, or repeat it",
         ),
     ] {
         let found = Vec::from_iter(site.rotations.iter().filter(|it| it.rotation.stage == stage));
