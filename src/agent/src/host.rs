@@ -14,3 +14,4 @@ pub(crate) mod probe;
 pub(crate) mod process;
 pub(crate) mod signals;
 pub(crate) mod state_file;
+pub(crate) mod ticks;

@@ -1,6 +1,8 @@
 //! A Redis or SeaweedFS server as a child process that never outlives its agent.
 
+use std::fs::File;
 use std::io::{PipeWriter, Write};
+use std::os::unix::fs::FileExt as _;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 use std::{fs, io};
@@ -110,31 +112,42 @@ impl StopSignals {
 #[derive(Debug)]
 pub(crate) struct FreezeDetector {
     pid: Option<u32>,
+    /// The `stat` file of its main thread. It stays open, because opening it costs more than reading it.
+    stat: Option<File>,
     since: Option<Moment>,
 }
 
 impl FreezeDetector {
     pub(crate) const fn new(pid: Option<u32>) -> Self {
-        Self { pid, since: None }
+        Self {
+            pid,
+            stat: None,
+            since: None,
+        }
     }
 
     /// Whether it has been stopped for long enough to affect its clients.
     pub(crate) fn is_frozen(&mut self) -> bool {
         let now = Clock.now();
-        if !self.pid.is_some_and(is_stopped) {
+        if self.is_stopped() != Some(true) {
             self.since = None;
             return false;
         }
         now.since(*self.since.get_or_insert(now)) >= FROZEN_MIN
     }
-}
 
-/// Whether a process is stopped by a signal or a debugger.
-fn is_stopped(pid: u32) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    // The state follows the name, which may itself contain parentheses.
-    stat.rsplit_once(") ")
-        .is_some_and(|(_, rest)| rest.starts_with(['T', 't']))
+    /// Whether it is stopped by a signal or a debugger; `None` if it is gone.
+    fn is_stopped(&mut self) -> Option<bool> {
+        let pid = self.pid?;
+        if self.stat.is_none() {
+            self.stat = File::open(format!("/proc/{pid}/task/{pid}/stat")).ok();
+        }
+        let mut start = [0; 128];
+        self.stat.as_ref()?.read_at(&mut start, 0).ok()?;
+        // The state follows the name, which may itself contain parentheses.
+        let name_end = start.iter().rposition(|byte| *byte == b')')?;
+        Some(matches!(start.get(name_end + 2), Some(b'T' | b't')))
+    }
 }
 
 /// The bytes that a process has read since its start, if the kernel counts them.
@@ -145,4 +158,30 @@ pub(crate) fn bytes_read(pid: u32) -> Option<u64> {
         .find_map(|line| line.strip_prefix("rchar: "))?
         .parse()
         .ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::process::{WaitOptions, waitpid};
+
+    use super::*;
+
+    #[test]
+    fn one_detector_follows_a_stop_a_continuation_and_the_exit() {
+        let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
+        let (pid, mut detector) = (Pid::from_child(&child), FreezeDetector::new(Some(child.id())));
+        let mut states = vec![detector.is_stopped()];
+        for (signal, event) in [
+            (Signal::STOP, WaitOptions::UNTRACED),
+            (Signal::CONT, WaitOptions::CONTINUED),
+        ] {
+            kill_process(pid, signal).unwrap();
+            waitpid(Some(pid), event).unwrap();
+            states.push(detector.is_stopped());
+        }
+        child.kill().unwrap();
+        child.wait().unwrap();
+        states.push(detector.is_stopped());
+        assert_eq!(states, [Some(false), Some(true), Some(false), None]);
+    }
 }

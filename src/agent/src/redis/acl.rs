@@ -26,6 +26,7 @@ use tokio::time::sleep;
 use super::cluster_clock::ClusterClock;
 use super::integrity::blocking_io;
 use crate::host::error::ServeError;
+use crate::host::ticks::next_tick;
 
 const FILE: &str = "quorate-users.json";
 /// The interval between attempts to reach a starting server, which lacks the recorded changes until then.
@@ -137,7 +138,7 @@ impl<'a> UserSync<'a> {
                 round = round.wrapping_add(1);
             }
             if fetched.is_empty() {
-                sleep(POLL_EVERY).await;
+                next_tick(POLL_EVERY).await;
             }
         }
     }

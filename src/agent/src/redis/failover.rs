@@ -14,6 +14,7 @@ use super::agent::{Agent, POLL_EVERY};
 use super::decision::{AfterExit, Exit, WhileFrozen, owns_slots};
 use super::recovery::{Recovery, has_all_data};
 use crate::host::process::FreezeDetector;
+use crate::host::ticks::next_tick;
 
 /// The interval between samples of the server's replication offset.
 const SAMPLE_EVERY: Duration = Duration::from_secs(1);
@@ -85,7 +86,7 @@ pub(super) async fn after_exit(agent: &Agent, exit: Exit) -> bool {
 pub(super) async fn until_frozen_and_replaced(agent: &Agent, pid: Option<u32>) {
     let (mut detector, mut logged) = (FreezeDetector::new(pid), None);
     loop {
-        sleep(POLL_EVERY).await;
+        next_tick(POLL_EVERY).await;
         if !detector.is_frozen() {
             logged = None;
             continue;

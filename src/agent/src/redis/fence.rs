@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use super::agent::POLL_EVERY;
 use super::decision::{WriteFence, write_fence};
 use super::integrity::blocking_io;
+use crate::host::ticks::next_tick;
 
 const SETTING: &str = "min-replicas-to-write";
 /// The polling interval while the fence cannot block writes, because fencing is off or the server is not a master.
@@ -74,7 +75,7 @@ async fn watch(
             }
             _ => {}
         }
-        sleep(if fence_writes && requirement.is_master {
+        next_tick(if fence_writes && requirement.is_master {
             POLL_EVERY
         } else {
             SLOW_POLL

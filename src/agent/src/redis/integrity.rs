@@ -10,6 +10,7 @@ use tokio::process::Command;
 use tokio::time::{sleep, timeout};
 
 use crate::host::error::ServeError;
+use crate::host::ticks::next_tick;
 
 /// The longest that the backup of `nodes.conf` may be out of date.
 const BACK_UP_EVERY: Duration = Duration::from_millis(250);
@@ -78,7 +79,7 @@ pub(super) async fn quarantine_unique_data(
 pub(super) async fn back_up_nodes_conf(data_dir: &DataDir) -> ! {
     let mut worked = true;
     loop {
-        sleep(BACK_UP_EVERY).await;
+        next_tick(BACK_UP_EVERY).await;
         let failure = blocking_io(data_dir, |data_dir| data_dir.back_up_nodes_conf().err()).await;
         if let Some(error) = failure.as_ref().filter(|_| worked) {
             tracing::warn!("cannot back up `nodes.conf`: {error}");

@@ -13,7 +13,6 @@ use quorate_model::agent::{AutomationBlocker, HostProbe, LinkProbe, ProcessState
 use quorate_model::redis::{AgentOrder, AgentReport, NodeLine, Observation};
 use quorate_planner::redis::room_for_rewrite;
 use quorate_redis::SyncStatus;
-use tokio::time::sleep;
 
 use super::agent::Agent;
 use super::integrity::blocking_io;
@@ -21,6 +20,7 @@ use crate::host::endpoints::Scrape;
 use crate::host::node::Report;
 use crate::host::orders::Order;
 use crate::host::process::FreezeDetector;
+use crate::host::ticks::next_tick;
 
 /// The probe interval, which bounds the age of the `/readyz` result.
 const PROBE_EVERY: Duration = Duration::from_millis(250);
@@ -47,7 +47,7 @@ pub(super) async fn probe(agent: &Agent, pid: Option<u32>) -> ! {
                         .aof_bytes
                         .map(|aof| room_for_rewrite(status.data_bytes, aof) >> 20);
                 });
-                sleep(PROBE_EVERY).await;
+                next_tick(PROBE_EVERY).await;
             }
         }
         agent.node.probed(if detector.is_frozen() {
@@ -55,7 +55,7 @@ pub(super) async fn probe(agent: &Agent, pid: Option<u32>) -> ! {
         } else {
             ProcessState::Unresponsive
         });
-        sleep(PROBE_EVERY).await;
+        next_tick(PROBE_EVERY).await;
     }
     pending().await
 }
@@ -95,7 +95,7 @@ pub(super) async fn measure(agent: &Agent) -> ! {
         agent
             .node
             .update(|report| (report.id, report.address, report.disk) = (id, address, disk));
-        sleep(MEASURE_EVERY).await;
+        next_tick(MEASURE_EVERY).await;
     }
     pending().await
 }

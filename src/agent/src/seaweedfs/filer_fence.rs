@@ -14,6 +14,7 @@ use tracing::{info, warn};
 use super::decision::{Trigger, may_restart};
 use super::gateway::{Monitor, own_filer};
 use crate::host::node::Node;
+use crate::host::ticks::next_tick;
 
 /// The interval between reads of the order.
 const POLL_EVERY: Duration = Duration::from_millis(250);
@@ -29,7 +30,7 @@ pub(super) async fn wait_until_fenced(node: &Node<AgentReport>, monitor: &Monito
             && has_substitute(node, monitor)
             && may_restart(Trigger::HostFenced, node.automation_blocker()).is_ok())
         {
-            sleep(POLL_EVERY).await;
+            next_tick(POLL_EVERY).await;
         }
         warn!("the supervisors have fenced this host for a network fault: the filer stops, so that it holds no locks");
     };
@@ -54,7 +55,7 @@ pub(super) async fn wait_until_unfenced(node: &Node<AgentReport>, monitor: &Moni
     node.set_state(ProcessState::Waiting);
     let mut substituted_at = Clock.now();
     while is_ordered(node) && Clock.now().since(substituted_at) < ALONE_MAX {
-        sleep(POLL_EVERY).await;
+        next_tick(POLL_EVERY).await;
         if has_substitute(node, monitor) {
             substituted_at = Clock.now();
         }

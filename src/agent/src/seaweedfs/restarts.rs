@@ -16,6 +16,7 @@ use super::gateway;
 use crate::host::error::ServeError;
 use crate::host::node::Node;
 use crate::host::process::FreezeDetector;
+use crate::host::ticks::next_tick;
 
 /// The interval between checks of the server's process.
 const POLL_EVERY: Duration = Duration::from_millis(50);
@@ -49,7 +50,7 @@ impl<'a> WatchedFiles<'a> {
     pub(super) async fn changed(&self, node: &Node<AgentReport>, within: Duration) {
         let mut logged = None;
         loop {
-            sleep(FILE_EVERY).await;
+            next_tick(FILE_EVERY).await;
             if self.has_changed().await && is_allowed(node, Trigger::FileChanged, &mut logged) {
                 let seconds = rand::random_range(0..=within.as_secs());
                 tracing::info!("a file of --restart-for has changed: the server restarts in {seconds} s");
@@ -72,7 +73,7 @@ impl<'a> WatchedFiles<'a> {
 pub(super) async fn wait_until_frozen(node: &Node<AgentReport>, pid: Option<u32>) {
     let (mut detector, mut logged) = (FreezeDetector::new(pid), None);
     while !(detector.is_frozen() && is_allowed(node, Trigger::Frozen, &mut logged)) {
-        sleep(POLL_EVERY).await;
+        next_tick(POLL_EVERY).await;
     }
 }
 
@@ -80,7 +81,7 @@ pub(super) async fn wait_until_frozen(node: &Node<AgentReport>, pid: Option<u32>
 pub(super) async fn wait_until_resumed(node: &Node<AgentReport>) {
     let mut before = Clock.now();
     loop {
-        sleep(POLL_EVERY).await;
+        next_tick(POLL_EVERY).await;
         let now = Clock.now();
         if now.since(before) >= SUSPENDED_MIN && is_allowed(node, Trigger::Suspended, &mut None) {
             return;

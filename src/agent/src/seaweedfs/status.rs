@@ -18,7 +18,7 @@ use quorate_seaweedfs::{grpc_address, masters_from_args, peers_from_args};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::command_line::CommandLine;
 use super::sockets::listening_ip;
@@ -26,6 +26,7 @@ use crate::host::endpoints::Scrape;
 use crate::host::node::{Node, Report};
 use crate::host::orders::Order;
 use crate::host::process::FreezeDetector;
+use crate::host::ticks::next_tick;
 
 /// The interval between probes of the server, and between measurements of its disks.
 const POLL_EVERY: Duration = Duration::from_secs(1);
@@ -60,7 +61,7 @@ pub(super) async fn probe(node: &Node<AgentReport>, command: CommandLine<'_>, pi
         } else {
             ProcessState::Running
         });
-        sleep(POLL_EVERY).await;
+        next_tick(POLL_EVERY).await;
     }
 }
 
@@ -91,7 +92,7 @@ pub(super) async fn track_peers(
 ) -> ! {
     let masters = [masters_from_args(command), peers_from_args(command)].concat();
     while node.is_monitored() {
-        sleep(POLL_EVERY).await;
+        next_tick(POLL_EVERY).await;
         let (own, members) = (node.status().address, listed.borrow());
         if !own.is_empty() {
             let addresses = masters.iter().chain(members.iter().map(|it| &it.address));
@@ -107,7 +108,7 @@ pub(super) async fn measure(node: &Node<AgentReport>, command: &[String]) -> ! {
         let command = command.to_vec();
         let found = spawn_blocking(move || disks(CommandLine(&command))).await;
         node.update(|report| report.disks = found.unwrap_or_default());
-        sleep(POLL_EVERY).await;
+        next_tick(POLL_EVERY).await;
     }
     pending().await
 }

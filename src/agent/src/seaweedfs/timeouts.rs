@@ -23,9 +23,13 @@ use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, getpid, pidfd_getfd, pid
 use tokio::time::sleep;
 
 use super::blocklist::Blocklist;
+use crate::host::ticks::next_tick;
 
-/// The interval between scans for new sockets.
+/// The interval between scans while a socket is connecting or a peer is blocked.
 const POLL_EVERY: Duration = Duration::from_millis(100);
+/// The interval otherwise. Finding a connection later does not delay its timeout, which the kernel counts from the
+/// first unacknowledged segment.
+const QUIET_POLL_EVERY: Duration = Duration::from_millis(500);
 /// Scans use at most about one in this many parts of a core.
 const SCAN_DUTY_DIVISOR: u32 = 50;
 /// The idle time before and between TCP keepalive probes, and their number.
@@ -52,16 +56,20 @@ pub(super) async fn enforce(pid: u32, limit: Duration, blocklist: &Blocklist) {
         return;
     };
     let mut known: BTreeMap<Inode, Option<Moment>> = BTreeMap::new();
+    let (mut blocklist, mut scanned_at) = (blocklist.clone(), Clock.now());
     loop {
         let now = Clock.now();
+        // A new socket may date from just after the previous scan.
+        let opened_at = now.before(now.since(scanned_at).min(QUIET_POLL_EVERY).saturating_sub(POLL_EVERY));
+        scanned_at = now;
         let sockets = sockets(pid);
         known.retain(|inode, _| sockets.contains_key(inode));
-        let blocked = blocklist.borrow().clone();
+        let blocked = blocklist.borrow_and_update().clone();
         for (inode, number) in sockets {
             let since = match known.get(&inode) {
                 Some(None) if blocked.is_empty() => continue,
                 Some(Some(since)) => *since,
-                Some(None) | None => now,
+                Some(None) | None => opened_at,
             };
             let Ok(socket) = pidfd_getfd(&server, number, PidfdGetfdFlags::empty()) else {
                 continue;
@@ -70,7 +78,14 @@ pub(super) async fn enforce(pid: u32, limit: Duration, blocklist: &Blocklist) {
             known.insert(inode, connecting.then_some(since));
         }
         // With many thousands of connections, a scan takes long enough to matter.
-        sleep(POLL_EVERY.max(Clock.now().since(now) * SCAN_DUTY_DIVISOR)).await;
+        let rest = sleep(POLL_EVERY.max(Clock.now().since(now) * SCAN_DUTY_DIVISOR));
+        if blocked.is_empty() && known.values().all(Option::is_none) {
+            tokio::select! {
+                () = next_tick(QUIET_POLL_EVERY) => {}
+                Ok(()) = blocklist.changed() => {}
+            }
+        }
+        rest.await;
     }
 }
 
