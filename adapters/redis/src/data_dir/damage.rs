@@ -15,12 +15,12 @@ impl DataDir {
     /// # Errors
     /// The copy cannot be written.
     pub fn back_up_nodes_conf(&self) -> io::Result<()> {
-        match self.read_if_complete(&self.nodes_conf) {
-            Some(text) if self.read_if_complete(&self.backup()).as_ref() != Some(&text) => {
-                self.replace(&self.backup(), &text)
-            }
-            _ => Ok(()),
+        let read = |name: &str| fs::read(self.dir.join(name)).ok();
+        if read(&self.nodes_conf) == read(&self.backup()) {
+            return Ok(());
         }
+        self.read_if_complete(&self.nodes_conf)
+            .map_or(Ok(()), |text| self.replace(&self.backup(), &text))
     }
 
     /// Restores a damaged or missing `nodes.conf` from its backup, and returns whether it did. If both the file and the

@@ -1,14 +1,12 @@
 //! Parses `INFO` and `CLUSTER INFO`, which have one field per line.
 
-use std::collections::BTreeMap;
-
 use quorate_model::redis::Replication;
 
 use crate::bar::awaited_bytes;
 
-/// The fields of a reply.
+/// The fields of a reply. Few of them are ever read, so searching a list costs less than building a map.
 #[derive(Debug)]
-pub(crate) struct Info<'a>(BTreeMap<&'a str, &'a str>);
+pub(crate) struct Info<'a>(Vec<(&'a str, &'a str)>);
 
 impl<'a> Info<'a> {
     pub(crate) fn of(text: &'a str) -> Self {
@@ -17,12 +15,12 @@ impl<'a> Info<'a> {
     }
 
     pub(crate) fn text(&self, field: &str) -> Option<&'a str> {
-        self.0.get(field).copied()
+        self.0.iter().rfind(|(name, _)| *name == field).map(|(_, value)| *value)
     }
 
     /// The names of all fields.
     pub(crate) fn names(&self) -> impl Iterator<Item = &'a str> {
-        self.0.keys().copied()
+        self.0.iter().map(|(name, _)| *name)
     }
 
     pub(crate) fn number(&self, field: &str) -> Option<u64> {

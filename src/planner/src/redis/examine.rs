@@ -28,7 +28,8 @@ pub fn examine_declared(observations: &Observations, declared: usize, policy: Po
     // Other nodes may redirect clients to a master for slots that it refuses.
     let refused = |shard: &&Shard| {
         let own = cluster.views.get(&shard.master).and_then(|view| view.own_line());
-        own.map_or(0, |own| {
+        let may_refuse = own.filter(|own| own.slots != shard.slots || !blocked_slots.is_empty());
+        may_refuse.map_or(0, |own| {
             shard
                 .slots
                 .iter()
