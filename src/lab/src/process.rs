@@ -102,6 +102,11 @@ fn is_child(pid: u32, parent: u32) -> bool {
     stat(pid).is_some_and(|stat| stat.parent == parent && !stat.dead)
 }
 
+/// Whether a process runs a program, which a zombie does not. This costs a fraction of reading its state.
+pub(crate) fn has_program(pid: u32) -> bool {
+    fs::read_link(format!("/proc/{pid}/exe")).is_ok()
+}
+
 /// Whether a process exists and is not a zombie.
 pub(crate) fn is_alive(pid: u32) -> bool {
     stat(pid).is_some_and(|stat| !stat.dead)

@@ -1,5 +1,6 @@
 //! Maintains `lab.json` as processes start and exit.
 
+use std::collections::BTreeSet;
 use std::fs;
 
 use super::slot::SlotEvent;
@@ -19,6 +20,8 @@ use crate::spec::{LabSpec, ListenerKind, RouterPorts, WORKER, WeedPorts, WeedRol
 pub(super) struct Registry {
     dir: LabDir,
     inventory: Inventory,
+    /// The pids of each agent and its server at the last lookup.
+    children: BTreeSet<(u32, u32)>,
 }
 
 impl Registry {
@@ -87,6 +90,7 @@ impl Registry {
         Ok(Self {
             dir: dir.clone(),
             inventory,
+            children: BTreeSet::new(),
         })
     }
 
@@ -125,15 +129,22 @@ impl Registry {
 
     /// Looks up the servers' pids.
     pub(super) fn refresh_server_pids(&mut self) -> anyhow::Result<()> {
-        let before = self.inventory.clone();
-        let child = |agent: Option<u32>, known| process::server_of(agent?, known);
+        let (previous, mut has_changed) = (std::mem::take(&mut self.children), false);
+        let mut refresh = |agent: Option<u32>, pid: &mut Option<u32>| {
+            let is_current = |pair: (u32, u32)| previous.contains(&pair) && process::has_program(pair.1);
+            if !agent.zip(*pid).is_some_and(is_current) {
+                let found = agent.and_then(|agent| process::server_of(agent, *pid));
+                has_changed |= std::mem::replace(pid, found) != found;
+            }
+            self.children.extend(agent.zip(*pid));
+        };
         for node in &mut self.inventory.mariadb {
-            node.pid = child(node.agent_pid, node.pid);
+            refresh(node.agent_pid, &mut node.pid);
         }
         for server in self.inventory.servers_mut() {
-            server.pid = child(server.agent_pid, server.pid);
+            refresh(server.agent_pid, &mut server.pid);
         }
-        self.save_if_changed(&before)
+        if has_changed { self.save() } else { Ok(()) }
     }
 
     /// Writes the file.
