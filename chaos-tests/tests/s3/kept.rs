@@ -69,17 +69,11 @@ fn changed_elsewhere(world: &World) -> Result<()> {
     })?;
     world.run(async {
         other.put("model", b"good".to_vec()).await?;
-        let bad = other
-            .upload("model", b"bad".to_vec())
-            .send()
-            .await?
-            .error_for_status()?;
+        let bad = world.add_version(VERSIONED, "model", b"bad").await?;
         tokio::time::sleep(SETTLED).await;
         ensure!(client.get("model").await? == b"bad" && client.get("model").await? == b"bad");
         ensure!(router.metric("s3_cached_total")? > 0, "nothing came from the cache");
-        other
-            .delete_version("model", bad.headers()["x-amz-version-id"].to_str()?)
-            .await?;
+        other.delete_version("model", &bad).await?;
         // While the store is slow the copy answers.
         until("the older version", async || Ok(client.get("model").await? == b"good")).await?;
         std::fs::read_dir(dir.path())?.try_for_each(|file| std::fs::remove_file(file?.path()))?;

@@ -173,9 +173,8 @@ fn dangling(world: &World) -> Result<()> {
     let client = world.through_router(crate::world::VERSIONED)?;
     world.run(async {
         client.send(Method::DELETE, "dangling").await?.error_for_status()?;
-        let upload = client.upload("dangling", vec![1]).send().await?.error_for_status()?;
-        let id = upload.headers()["x-amz-version-id"].to_str()?;
-        client.delete_version("dangling", id).await?;
+        let id = world.add_version(crate::world::VERSIONED, "dangling", &[1]).await?;
+        client.delete_version("dangling", &id).await?;
         let (_, list) = client.query("", ("prefix", "dangling")).await?;
         ensure!(!list.contains("<Key>"), "{list}");
         ensure!(client.send(Method::GET, "dangling").await?.status() == StatusCode::NOT_FOUND);

@@ -60,10 +60,9 @@ fn null_beside_collision(world: &World) -> Result<()> {
         let client = new_bucket(world, "null-collision").await?;
         client.put("x", b"null version".to_vec()).await?;
         set_versioning(&client, "Enabled").await?;
-        let upload = client.upload("x", b"newer".to_vec()).send().await?.error_for_status()?;
-        let id = upload.headers()["x-amz-version-id"].to_str()?;
+        let id = world.add_version("null-collision", "x", b"newer").await?;
         client.put("x.versions/y", Vec::new()).await?;
-        let delete = client.call(Method::DELETE, "x", &[("versionId", id)], &[])?;
+        let delete = client.call(Method::DELETE, "x", &[("versionId", &id)], &[])?;
         let expected = match delete.send().await?.status() {
             StatusCode::NO_CONTENT => "null version",
             StatusCode::CONFLICT => "newer",

@@ -239,6 +239,14 @@ impl World {
             .collect()
     }
 
+    /// Stores exactly one new version, and returns its id. It goes to a gateway, because the router repeats a slow upload,
+    /// which can leave a duplicate version.
+    pub(crate) async fn add_version(&self, bucket: &str, key: &str, body: &[u8]) -> Result<String> {
+        let upload = self.at_gateways(bucket)?[0].upload(key, body.to_vec());
+        let response = upload.send().await?.error_for_status()?;
+        Ok(response.headers()["x-amz-version-id"].to_str()?.to_owned())
+    }
+
     /// The supervisors' counts of volume servers, volumes, and volumes that have all their copies.
     pub(crate) fn volumes(&self) -> Result<[u64; 3]> {
         let status = self.lab.run(&["--json", "status"])?.stdout;
