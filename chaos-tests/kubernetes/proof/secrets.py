@@ -138,6 +138,8 @@ def every_secret_in_the_cluster_is_rotated():
 
 
 def a_rotation_is_forced_while_a_machine_is_dead():
+    # `ONLY` may have skipped the scenario that moves the secrets into the cluster.
+    run("quorate", "upgrade", folder("cluster"), limit=1200)
     old = logins()
     command = ["quorate", "secrets", "rotate", folder("cluster"), "accounts/shop", "--patience", "5"]
     run(*command, limit=1200)
