@@ -143,7 +143,10 @@ def a_rotation_is_forced_while_a_machine_is_dead():
     old = logins()
     command = ["quorate", "secrets", "rotate", folder("cluster"), "accounts/shop", "--patience", "5"]
     run(*command, limit=1200)
-    node = faults.machine_of_primary()
+    # Kubernetes recreates the second filer only while the first is ready.
+    node = quorate.machine("seaweedfs-filer-0")
+    faults.move_primary(node)
+    quorate.protected()
     # The Redis masters that have lost their replica restart without a handover, as the manual says.
     with ledger.watched(hit=[node], may_fail=["service", "redis"]):
         with faults.without(node, "kill"):

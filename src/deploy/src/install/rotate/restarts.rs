@@ -95,9 +95,36 @@ impl Restarts<'_> {
                 .await?;
         }
         if kind == "statefulset" && !self.dead.is_empty() {
-            return self.replace_live_pods(&kubectl, &live, wanted).await;
+            if live["spec"]["podManagementPolicy"] == "Parallel" {
+                return self.replace_live_pods(&kubectl, &live, wanted).await;
+            }
+            self.move_off_dead_nodes(&kubectl, &live).await?;
         }
         wait_for_rollout(&kubectl, &workload, self.patience, progress).await
+    }
+
+    fn is_on_dead_node(&self, pod: &Value) -> bool {
+        self.dead.iter().any(|node| node == text(&pod["spec"]["nodeName"]))
+    }
+
+    /// The filers start in order, so Kubernetes would not recreate a deleted pod while an earlier one is on a dead node.
+    /// They have no volumes. This moves the lost one to another node, after which the rollout continues by itself.
+    async fn move_off_dead_nodes(&self, kubectl: &Kubectl, set: &Value) -> anyhow::Result<()> {
+        let namespace = kubectl.namespace();
+        let pods = kubectl.objects(&["get", "pods", "--namespace", namespace], &[]).await?;
+        for pod in pods.iter().filter(|pod| selects(set, pod) && self.is_on_dead_node(pod)) {
+            let delete = [
+                "delete",
+                "pod",
+                name(pod),
+                "--namespace",
+                namespace,
+                "--force",
+                "--wait=false",
+            ];
+            kubectl.run(&delete, &[]).await?;
+        }
+        Ok(())
     }
 
     /// A StatefulSet's rollout stops at a pod on a dead node, so this deletes the others, one at a time.
@@ -108,10 +135,7 @@ impl Restarts<'_> {
             let mut pods = kubectl.objects(&["get", "pods", "--namespace", namespace], &[]).await?;
             pods.retain(|pod| selects(set, pod));
             let is_complete = set["spec"]["replicas"] == pods.len();
-            pods.retain(|pod| {
-                pod["spec"]["nodeName"].is_string()
-                    && self.dead.iter().all(|node| node != text(&pod["spec"]["nodeName"]))
-            });
+            pods.retain(|pod| pod["spec"]["nodeName"].is_string() && !self.is_on_dead_node(pod));
             let is_ready = |pod: &Value| has_condition(pod, "Ready") && pod["metadata"]["deletionTimestamp"].is_null();
             if is_complete && pods.iter().all(is_ready) {
                 let Some(next) = pods
