@@ -8,6 +8,7 @@
 //!
 //! The build is reproducible: owners, modes, order and times are fixed.
 
+mod guides;
 mod package;
 mod sbom;
 
@@ -27,8 +28,10 @@ use crate::image;
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The prepared configurations in `manifests/overlays`.
 const OVERLAYS: [&str; 2] = ["three-node", "ai-platform"];
-/// Documentation and examples that are copied unchanged, as `(path in the repository, path in the bundle)`.
-const GUIDES: [(&str, &str); 8] = [
+/// The documentation, and the files that it refers to.
+const GUIDES: [guides::Place<'_>; 10] = [
+    ("manifests/overlays/three-node", "overlays/three-node"),
+    ("manifests/overlays/ai-platform", "overlays/ai-platform"),
     ("manifests/node", "node"),
     ("manifests/examples", "examples"),
     ("manifests/argocd", "argocd"),
@@ -91,11 +94,9 @@ fn fill(context: &Context, dir: &Path, program: &[u8], with_images: Option<&str>
     put(&dir.join(format!("images/quorate-{VERSION}.tar")), &packed, 0o644)?;
     package::write(root, program, dir)?;
     copy(&root.join("manifests/offline"), dir)?;
-    for (from, to) in GUIDES {
-        copy(&root.join(from), &dir.join(to))?;
-    }
+    guides::copy(root, &GUIDES, dir)?;
     for name in OVERLAYS {
-        add_overlay(root, dir, name)?;
+        check_overlay(dir, name)?;
     }
     if let Some(overlay) = with_images {
         run_checked(Command::new(dir.join("fetch-images")).arg(dir.join("overlays").join(overlay)))?;
@@ -127,10 +128,9 @@ fn sha256(path: &Path) -> anyhow::Result<String> {
     }
 }
 
-/// Copies an overlay, and lists its images in `images/NAME.txt`.
-fn add_overlay(root: &Path, dir: &Path, name: &str) -> anyhow::Result<()> {
+/// Refuses a copied overlay that has secrets, and lists its images in `images/NAME.txt`.
+fn check_overlay(dir: &Path, name: &str) -> anyhow::Result<()> {
     let overlay = dir.join("overlays").join(name);
-    copy(&root.join("manifests/overlays").join(name), &overlay)?;
     if let Some(secret) = ["secrets", "backup.key"].iter().find(|it| overlay.join(it).exists()) {
         bail!("manifests/overlays/{name} has `{secret}`, which would be given away; move it elsewhere");
     }

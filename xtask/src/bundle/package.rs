@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 
-use super::{VERSION, copy, put, run_checked};
+use super::{VERSION, copy, guides, put, run_checked};
 use crate::image::architecture;
 
 /// Shells and where Debian looks for their completions.
@@ -67,7 +67,7 @@ pub(super) fn write(root: &Path, program: &[u8], dir: &Path) -> anyhow::Result<(
         )?;
     }
     copy(&root.join("manifests/systemd"), &tree.join("usr/lib/systemd/system"))?;
-    copy(&root.join("docs"), &tree.join("usr/share/doc/quorate"))?;
+    guides::copy(root, &[("docs", "usr/share/doc/quorate")], &tree)?;
     copy(&root.join("LICENSE"), &tree.join("usr/share/doc/quorate/copyright"))?;
     put(&tree.join("DEBIAN/postinst"), AFTER_INSTALL.as_bytes(), 0o755)?;
     put(&tree.join("DEBIAN/prerm"), BEFORE_REMOVAL.as_bytes(), 0o755)?;
