@@ -21,10 +21,10 @@ const SAMPLE_EVERY: Duration = Duration::from_secs(1);
 
 /// Samples the server's offset, so that a replica that has fallen behind is not promoted.
 pub(super) async fn track_offset(agent: &Agent) -> ! {
-    let mut has_answered = false;
+    let (client, mut has_answered) = (agent.client.polling(), false);
     loop {
         sleep(if has_answered { SAMPLE_EVERY } else { POLL_EVERY }).await;
-        let observation = agent.client.poll_address(&agent.data_dir.address).await;
+        let observation = client.poll_address(&agent.data_dir.address).await;
         if matches!(observation, Observation::Reachable(_)) {
             agent.record_offsets(&mut Observations::from([(agent.data_dir.address.clone(), observation)]));
             if !std::mem::replace(&mut has_answered, true) {

@@ -36,6 +36,24 @@ impl fmt::Debug for AclState {
     }
 }
 
+/// The words of a user's rules, with each run of single commands sorted. Redis 7.0 lists such a run in the order of a hash table,
+/// which differs between processes. Categories keep their place, because they override the commands before them.
+fn in_fixed_order(rules: &str) -> Vec<&str> {
+    let is_command = |word: &str| word.strip_prefix(['+', '-']).is_some_and(|name| !name.starts_with('@'));
+    let mut words = Vec::new();
+    for word in rules.split(' ') {
+        // A parenthesis ends a selector.
+        match word.strip_suffix(')') {
+            Some(last) => words.extend([last, ")"]),
+            None => words.push(word),
+        }
+    }
+    for run in words.chunk_by_mut(|one, next| is_command(one) && is_command(next)) {
+        run.sort_unstable();
+    }
+    words
+}
+
 impl AclState {
     /// The state for a starting server. `edited_at` returns when a user's definition was edited, if that was since the previous start.
     pub fn new(changes: UserChanges, edited_at: impl Fn(&str) -> Option<UnixMillis>) -> Self {
@@ -89,7 +107,13 @@ impl AclState {
     /// Whether another server lists different users or rules.
     #[must_use]
     pub fn differs_from(&self, listed: &UserRules) -> bool {
-        self.listed.as_ref() != Some(listed)
+        self.listed.as_ref().is_none_or(|own| {
+            !own.keys().eq(listed.keys())
+                || !own
+                    .values()
+                    .map(|it| in_fixed_order(it))
+                    .eq(listed.values().map(|it| in_fixed_order(it)))
+        })
     }
 
     /// Adopts the newer changes of another node. `listed` must have been read after `versions`.

@@ -91,3 +91,26 @@ fn neither_a_joining_server_nor_a_rejected_change_overrides_the_cluster() {
     member.pull(&rejecting);
     assert_eq!(member.server["shop"], "on");
 }
+
+#[test]
+fn the_order_in_which_redis_7_0_lists_commands_is_no_difference() {
+    let users = |rules: &str| UserRules::from([("app".to_owned(), rules.to_owned())]);
+    let differs = |own: &str, other: &str| {
+        let mut state = AclState::default();
+        state.observe(users(own), UnixMillis(1));
+        state.differs_from(&users(other))
+    };
+    assert!(!differs(
+        "on resetchannels -@all +command +ping +info +client|list +cluster|nodes",
+        "on resetchannels -@all +cluster|nodes +command +info +client|list +ping"
+    ));
+    assert!(!differs("on (~a -@all +get +set)", "on (~a -@all +set +get)"));
+    for (own, other) in [
+        ("-@all +get +set", "-@all +get -set"),
+        ("-@all +get +set", "-@all +get"),
+        ("-@all -get +@read", "-@all +@read -get"),
+        ("(~a -@all +get) (~b -@all +set)", "(~a -@all +set) (~b -@all +get)"),
+    ] {
+        assert!(differs(own, other), "`{own}` and `{other}`");
+    }
+}
