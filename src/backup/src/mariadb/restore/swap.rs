@@ -153,9 +153,10 @@ impl Swap {
         earlier.raise(session, staging).await?;
         let is_locked = self.lock(session, staging).await?;
         *detached = Some(now());
-        let result = Box::pin(self.detach(session, staging, &earlier)).await;
+        let mut result = Box::pin(self.detach(session, staging, &earlier)).await;
         if is_locked {
-            session.run("UNLOCK TABLES").await?;
+            // On a broken connection this fails too, and only the first error has the cause.
+            result = result.and(session.run("UNLOCK TABLES").await);
         }
         result?;
         let rename = |name: &str, from: &str, to: &str| format!("{} TO {}", qualified(from, name), qualified(to, name));
