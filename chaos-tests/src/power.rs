@@ -13,6 +13,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use quorate_api::clock::Clock;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -48,10 +49,19 @@ pub fn run(binary: &Path, options: &Options, stop: &AtomicBool) -> Result<()> {
     result.with_context(|| format!("the logs are in {}", options.evidence.display()))
 }
 
+/// Names a step before it begins, so that the output of a run that is killed shows where its time went.
+fn step<T>(what: &str, run: impl FnOnce() -> Result<T>) -> Result<T> {
+    progress(&format!("  {what} …"));
+    let begun = Clock.now();
+    let result = run().with_context(|| what.to_owned());
+    progress(&format!("    {:.1?}", Clock.now().since(begun)));
+    result
+}
+
 fn rounds(site: &Site, options: &Options, stop: &AtomicBool) -> Result<()> {
     let access = Access::of(&site.lab.info()?)?;
-    site.wait_healthy(options.heal)?;
-    keys::prepare(&access)?;
+    step("restarting on the hosts' disks", || site.wait_healthy(options.heal))?;
+    step("creating a table and a bucket", || keys::prepare(&access))?;
     let (mut all, mut models) = (Vec::new(), Models::default());
     for seed in options.seeds.clone().take_while(|_| !stop.load(Ordering::Relaxed)) {
         let ledgers = Engine::ALL.map(|engine| Ledger::new(engine, &access, seed));
@@ -79,14 +89,14 @@ fn round(site: &Site, seed: u64, ledgers: &[Ledger], models: &mut Models, heal: 
     activity.prepare(&site.lab, seed)?;
     let waits = thread::scope(|scope| -> Result<_> {
         let _writing = Vec::from_iter(ledgers.iter().map(|ledger| ledger.write_in(scope)));
-        ledger::await_writes(ledgers, heal)?;
+        step("waiting for the first writes", || ledger::await_writes(ledgers, heal))?;
         let work = scope.spawn(|| activity.run(&site.lab, seed, models));
         thread::sleep(delay);
-        site.power_off(host)?;
+        step("cutting the power", || site.power_off(host))?;
         if host.is_none() {
             site.power_on()?;
         }
-        let waits = ledger::await_writes(ledgers, heal);
+        let waits = step("waiting for writes to resume", || ledger::await_writes(ledgers, heal));
         site.power_on()?;
         let waits = waits?;
         // The cut may make the command fail.
@@ -98,8 +108,8 @@ fn round(site: &Site, seed: u64, ledgers: &[Ledger], models: &mut Models, heal: 
         }
         Ok(waits)
     })?;
-    site.wait_healthy(heal)?;
-    ledgers.iter().try_for_each(Ledger::verify)?;
+    step("waiting for a healthy tier", || site.wait_healthy(heal))?;
+    step("reading the keys", || ledgers.iter().try_for_each(Ledger::verify))?;
     activity.verify(&site.lab, seed)?;
     let hosts = host.map_or_else(|| "all hosts".to_owned(), |host| format!("host {}", host + 1));
     progress(&format!(

@@ -15,6 +15,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use super::activity::Activity;
+use super::step;
 use crate::lab::Lab;
 use crate::standalone::Connection;
 use crate::wait::until;
@@ -49,16 +50,18 @@ impl Site {
             arguments.extend(["--backup", &repository, "--drill-interval", "0"]);
         }
         arguments.extend(activities.contains(&Activity::ModelPush).then_some("--registry"));
-        let lab = Lab::up_with(binary, &arguments)?;
+        let lab = step("starting the lab", || Lab::up_with(binary, &arguments))?;
         let mut site = Self {
             disks: Vec::new(),
             lab,
             hosts: BTreeMap::new(),
             images,
         };
-        site.wait_healthy(heal)?;
+        step("waiting for a healthy tier", || site.wait_healthy(heal))?;
         site.hosts = placement(&site.lab)?;
-        site.move_to_disks(Path::new(&repository))?;
+        step("moving the data to the hosts' disks", || {
+            site.move_to_disks(Path::new(&repository))
+        })?;
         Ok(site)
     }
 
