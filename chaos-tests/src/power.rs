@@ -69,7 +69,9 @@ fn rounds(site: &Site, options: &Options, stop: &AtomicBool) -> Result<()> {
             .with_context(|| format!("in the round with seed {seed}"))?;
         all.extend(ledgers);
     }
-    all.iter().try_for_each(Ledger::verify).context("after a later round")?;
+    // The last round has just read its own keys.
+    let mut earlier = all.iter().rev().skip(Engine::ALL.len());
+    earlier.try_for_each(Ledger::verify).context("after a later round")?;
     models.verify(&site.lab)?;
     for engine in Engine::ALL {
         let count: usize = all

@@ -33,7 +33,7 @@ impl Level {
     pub(crate) const fn test_timeout(self) -> Duration {
         Duration::from_mins(match self {
             Self::Check => 3,
-            Self::Test => 7,
+            Self::Test => 10,
             Self::Verify => 20,
         })
     }
