@@ -16,11 +16,12 @@ from .inference import NAMESPACE
 
 
 def secrets(namespace):
-    """The values of one line, by Secret and key."""
+    """The values of one line, by Secret and key. Access key IDs and the list of rotations are not secret."""
     found = api(f"/api/v1/namespaces/{namespace}/secrets")["items"]
     encoded = {(it["metadata"]["name"], key): value for it in found for key, value in it.get("data", {}).items()}
     decoded = {name: base64.b64decode(value).decode().strip() for name, value in encoded.items()}
-    return {name: value for name, value in decoded.items() if value and "\n" not in value}
+    private = {name: it for name, it in decoded.items() if not name[1].endswith(".id") and name[1] != "rotations.json"}
+    return {name: value for name, value in private.items() if value and "\n" not in value}
 
 
 def client(account, key):

@@ -359,7 +359,7 @@ def no_acknowledged_write_or_version_was_lost():
 
 def a_gpu_worker_reboots_and_serves_while_the_data_tier_is_down():
     factor = served_factor()
-    kubectl("delete statefulsets,deployments,jobs -n quorate --all")
+    kubectl("delete statefulsets,deployments,daemonsets,jobs -n quorate --all")
     until("the data tier has stopped", lambda: not pods(), 240, pause=2)
 
     def restarts():
