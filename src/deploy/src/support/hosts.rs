@@ -166,7 +166,8 @@ fn add_named_secrets(plan: &mut Plan, dir: &Path, config: &Value) {
 
 pub(super) fn add_secrets(plan: &mut Plan, path: &Path) {
     for file in files(path, 3) {
-        plan.add_secret(&read_file(&file).unwrap_or_default());
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        plan.add_secret(&name, &read_file(&file).unwrap_or_default());
     }
 }
 

@@ -59,7 +59,7 @@ async fn add_cluster(plan: &mut Plan, values: &Values) -> anyhow::Result<()> {
                 .data
                 .iter()
                 .flatten()
-                .for_each(|(_, value)| plan.add_secret(&value.0));
+                .for_each(|(key, value)| plan.add_secret(key, &value.0));
         }
     }
     let pods = list("pods --all-namespaces").await?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::source::{Format, Origin, Source};
+use crate::site::quorate_yaml::layout::files::ID_SUFFIX;
 
 /// The supervisors' reports, and the commands that print them.
 const REPORTS: [(&str, &str); 5] = [
@@ -43,11 +44,29 @@ impl Plan {
         }
     }
 
-    /// Takes the content of a file for a secret if it has the shape of a password.
-    pub(super) fn add_secret(&mut self, content: &[u8]) {
+    /// Takes the content of the file `name` for a secret if it has the shape of a password.
+    pub(super) fn add_secret(&mut self, name: &str, content: &[u8]) {
+        // An access key id is its account's name, which pods and buckets have too.
+        if name.starts_with("s3.") && name.ends_with(ID_SUFFIX) {
+            return;
+        }
         let text = crate::config::decode(content).unwrap_or_default();
         if (8..=512).contains(&text.trim().len()) && text.trim().lines().count() == 1 {
             self.secrets.insert(text.trim().to_owned());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_access_key_id_is_no_secret_but_its_key_and_other_ids_are() {
+        let mut plan = Plan::default();
+        plan.add_secret("s3.model-registry.id", b"model-registry");
+        plan.add_secret("s3.model-registry", b"the-secret-key\n");
+        plan.add_secret("vault.id", b"an-id-that-logs-in");
+        assert_eq!(Vec::from_iter(plan.secrets), ["an-id-that-logs-in", "the-secret-key"]);
     }
 }
