@@ -216,6 +216,9 @@ fn statements_that_do_not_belong_in_a_read_only_transaction(world: &World) -> Re
     // Texts of several statements: in the transaction, behind it, or clearly neither.
     session.run(begin)?;
     let reply = session.query(&format!("{HERE}; SELECT 2"))?;
+    // Each transaction chooses its own replica.
+    let here = session.value(HERE)?;
+    ensure!(here != primary, "the second is not on a replica");
     ensure!(reply.sets[0].rows[0][0].as_ref() == Some(&here), "two reads left it");
     let error = session.refused("SELECT 1; COMMIT; INSERT INTO s55c VALUES (1)")?;
     ensure!(error.code == 1235, "{error}");
