@@ -28,6 +28,11 @@
   by_chance: true
   lines: ['^[-+] *("|[\[\]{}])', '^[-+]\d+\t[A-Z ]+\t', '^[-+]p\d\tsp\d\t\d+$']
 - because: >-
+    The costs in the optimizer trace follow from the estimates of the server that answers.
+  files: [opt_trace_index_merge]
+  by_chance: true
+  lines: ['^[-+] *"\w*cost": [\d.]+,?$']
+- because: >-
     Rows of a query without `ORDER BY` come in any order.
   files: [grant_explain_non_select, vcol.vcol_ins_upd_myisam]
   by_chance: true

@@ -45,6 +45,12 @@
   by_chance: true
   lines: ['^BRPOPLPUSH does not affect WATCH while still blocked: Expected .somevalue.']
 - because: >-
+    The tests unsubscribe from everything and, without waiting for the confirmation, publish on another connection. The message may
+    reach the server first.
+  files: [unit/pubsub@1]
+  by_chance: true
+  lines: ['^PUBLISH/P?SUBSCRIBE after P?UNSUBSCRIBE without arguments: Expected .0. to be equal to .1.']
+- because: >-
     The tests send a blocking read and change its key on another connection, without waiting until the reader is blocked. The router
     first opens a connection for the reader, so the change may come first (`rare_commands_work_as_at_one_server` waits).
   files: [unit/type/stream-cgroups@1]
