@@ -1,5 +1,6 @@
 """What can be known of manifests without running them."""
 import base64
+import json
 
 import kubernetes_validate
 import yaml
@@ -59,12 +60,24 @@ def comparable(text):
     return found
 
 
+def as_last_applied(text):
+    """Helm's objects without the annotation that `kubectl apply` needs to remove a field. Only Secrets may lack it."""
+    objects = parse(text)
+    for it in objects:
+        if it["kind"] != "Secret":
+            applied = json.loads(it["metadata"]["annotations"].pop("kubectl.kubernetes.io/last-applied-configuration"))
+            if not it["metadata"]["annotations"]:
+                del it["metadata"]["annotations"]
+            assert applied == it, (it["kind"], it["metadata"]["name"])
+    return yaml.safe_dump_all(objects)
+
+
 def helm_makes_the_same_objects_as_kubectl():
     for path in tiers():
         run("helm", "lint", "--strict", "--namespace", "quorate", path)
         template = "helm", "template", "quorate", path, "--kube-version", "1.28.0", "--namespace"
         assert "the certificates are for the namespace" in refusal(*template, "elsewhere")
-        helm, kustomize = comparable(run(*template, "quorate")), comparable(kubectl("kustomize", path))
+        helm, kustomize = comparable(as_last_applied(run(*template, "quorate"))), comparable(kubectl("kustomize", path))
         assert all(it["metadata"].pop("annotations") == {"helm.sh/resource-policy": "keep"} for it in helm.values() if it["kind"] == "Secret")
         different = [key for key in helm.keys() | kustomize.keys() if helm.get(key) != kustomize.get(key)]
         assert not different, different

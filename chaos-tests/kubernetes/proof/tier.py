@@ -110,6 +110,9 @@ def a_deleted_tier_comes_back_with_its_data_through_helm():
     with ledger.watched():
         wider = manifests.folder("wider", secrets="cluster", applications=["default/*", "apps/*"], routers=4, node_local=False)
         run("quorate", "upgrade", wider)
+        # `helm upgrade` would repair a Service that still selects the former routers.
+        service = api("/api/v1/namespaces/quorate/services/mariadb-rw")["spec"]
+        assert service["internalTrafficPolicy"] == "Cluster" and "quorate.io/serving" not in service["selector"], service
         until("four routers replace the node-local ones", lambda: len(pods(prefix="mariadb-router-")) == 4)
         run(*helm, wider)
 

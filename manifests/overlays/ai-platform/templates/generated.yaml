@@ -1,3 +1,4 @@
+{{- define "quorate.configs" }}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -46,3 +47,5 @@ data:
   quorate.yaml: {{ .Files.Get "quorate.yaml" | toJson }}
   quorate.lock: {{ .Files.Get "quorate.lock" | toJson }}
   backup.yaml: {{ .Files.Get "config/backup.yaml" | toJson }}
+{{- end }}
+{{ include "quorate.applied" (include "quorate.configs" .) }}

@@ -1,25 +1,15 @@
 {{- if ne .Release.Namespace "quorate" }}
 {{- fail "the certificates are for the namespace `quorate`: add `--namespace quorate`, or change quorate.yaml and run `quorate manifests` again" }}
 {{- end }}
----
-{{ .Files.Get "supervisors.yaml" }}
----
-{{ .Files.Get "mariadb.yaml" }}
----
-{{ .Files.Get "redis.yaml" }}
----
-{{ .Files.Get "seaweedfs.yaml" }}
----
-{{ .Files.Get "backup.yaml" }}
+{{ include "quorate.applied" (.Files.Get "supervisors.yaml") }}
+{{ include "quorate.applied" (.Files.Get "mariadb.yaml") }}
+{{ include "quorate.applied" (.Files.Get "redis.yaml") }}
+{{ include "quorate.applied" (.Files.Get "seaweedfs.yaml") }}
+{{ include "quorate.applied" (.Files.Get "backup.yaml") }}
 {{- if not (lookup "v1" "Namespace" "" "ai-platform") }}
----
-{{ .Files.Get "platform/namespaces.yaml" }}
+{{ include "quorate.applied" (.Files.Get "platform/namespaces.yaml") }}
 {{- end }}
----
-{{ .Files.Get "platform/bootstrap.yaml" }}
----
-{{ .Files.Get "platform/registry.yaml" }}
----
-{{ .Files.Get "platform/triton.yaml" }}
----
-{{ .Files.Get "platform/monitoring.yaml" }}
+{{ include "quorate.applied" (.Files.Get "platform/bootstrap.yaml") }}
+{{ include "quorate.applied" (.Files.Get "platform/registry.yaml") }}
+{{ include "quorate.applied" (.Files.Get "platform/triton.yaml") }}
+{{ include "quorate.applied" (.Files.Get "platform/monitoring.yaml") }}

@@ -1,3 +1,4 @@
+{{- define "quorate.configs" }}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -27,3 +28,5 @@ data:
   mariadb-0.yaml: {{ .Files.Get "config/mariadb-0.yaml" | toJson }}
   mariadb-1.yaml: {{ .Files.Get "config/mariadb-1.yaml" | toJson }}
   mariadb-2.yaml: {{ .Files.Get "config/mariadb-2.yaml" | toJson }}
+{{- end }}
+{{ include "quorate.applied" (include "quorate.configs" .) }}

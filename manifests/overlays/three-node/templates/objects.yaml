@@ -1,7 +1,5 @@
 {{- if ne .Release.Namespace "quorate" }}
 {{- fail "the certificates are for the namespace `quorate`: add `--namespace quorate`, or change quorate.yaml and run `quorate manifests` again" }}
 {{- end }}
----
-{{ .Files.Get "supervisors.yaml" }}
----
-{{ .Files.Get "mariadb.yaml" }}
+{{ include "quorate.applied" (.Files.Get "supervisors.yaml") }}
+{{ include "quorate.applied" (.Files.Get "mariadb.yaml") }}

@@ -1,4 +1,8 @@
 //! Makes the folder a Helm chart, whose templates include the same files that `kubectl apply -k` applies.
+//!
+//! `kubectl apply`, and so `quorate upgrade`, removes a field only if the object's `last-applied-configuration` has it.
+//! Helm does not write that annotation, so the templates do. Secrets go without: it would be another copy of their
+//! values, and `kubectl apply` would then remove [`KEEP`].
 
 use std::fmt::Write as _;
 
@@ -17,6 +21,8 @@ const HELM_VALUES: &str =
     "# Nothing is set here: change quorate.yaml, run `quorate manifests` again, then `helm upgrade`.\n";
 /// Keeps Secrets after `helm uninstall`: volumes outlive a release and are useless without their passwords.
 const KEEP: &str = "  annotations: {helm.sh/resource-policy: keep}\n";
+/// Defines the template `quorate.applied`, which adds the annotation.
+const APPLIED: &str = include_str!("chart_applied.tpl");
 
 /// Adds the chart's files to `files`. `objects` is the template of all objects other than `configs` and `secrets`.
 pub(super) fn render(
@@ -33,6 +39,7 @@ pub(super) fn render(
     files.config("Chart.yaml", &description)?;
     files.put(".helmignore", IGNORED);
     files.put("values.yaml", HELM_VALUES);
+    files.put("templates/_applied.tpl", APPLIED);
     files.put("templates/objects.yaml", objects);
     files.put("templates/generated.yaml", generated(configs, secrets));
     Ok(())
@@ -49,7 +56,7 @@ pub(super) fn require_namespace(namespace: &str) -> String {
 
 /// The template of the manifest `NAME.yaml`.
 pub(super) fn include(name: &str) -> String {
-    format!("---\n{{{{ .Files.Get \"{name}.yaml\" }}}}\n")
+    format!("{{{{ include \"quorate.applied\" (.Files.Get \"{name}.yaml\") }}}}\n")
 }
 
 /// As [`include`], only if the cluster lacks a namespace. Helm refuses to adopt an existing one.
@@ -60,34 +67,39 @@ pub(super) fn include_unless_present(name: &str, namespace: &str) -> String {
 
 /// The template of ConfigMaps and Secrets.
 fn generated(configs: &[Generated], secrets: &[Generated]) -> String {
+    let configs = from_files("ConfigMap", "toJson", "", configs);
+    let secrets = from_files("Secret", "b64enc", KEEP, secrets);
+    format!(
+        "{{{{- define \"quorate.configs\" }}}}\n{configs}{{{{- end }}}}\n\
+         {{{{ include \"quorate.applied\" (include \"quorate.configs\" .) }}}}\n{secrets}"
+    )
+}
+
+/// The template of objects whose `data` are the contents of files, each passed through the template function `filter`.
+fn from_files(kind: &str, filter: &str, annotations: &str, all: &[Generated]) -> String {
     let mut text = String::new();
-    for (kind, filter, keep, all) in [
-        ("ConfigMap", "toJson", "", configs),
-        ("Secret", "b64enc", KEEP, secrets),
-    ] {
-        for Generated {
-            secret_type,
-            name,
-            namespace,
-            files,
-        } in all
-        {
-            let namespace = namespace
-                .as_ref()
-                .map(|it| format!("  namespace: \"{it}\"\n"))
-                .unwrap_or_default();
-            let secret_type = secret_type
-                .as_ref()
-                .map(|secret_type| format!("type: {secret_type}\n"))
-                .unwrap_or_default();
-            let _written = write!(
-                text,
-                "---\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n{namespace}  labels: {{{PART_OF}: quorate, {NAME_LABEL}: quorate}}\n{keep}{secret_type}data:\n"
-            );
-            for file in files {
-                let (key, path) = entry(file);
-                let _written = writeln!(text, "  {key}: {{{{ .Files.Get \"{path}\" | {filter} }}}}");
-            }
+    for Generated {
+        secret_type,
+        name,
+        namespace,
+        files,
+    } in all
+    {
+        let namespace = namespace
+            .as_ref()
+            .map(|it| format!("  namespace: \"{it}\"\n"))
+            .unwrap_or_default();
+        let secret_type = secret_type
+            .as_ref()
+            .map(|secret_type| format!("type: {secret_type}\n"))
+            .unwrap_or_default();
+        let _written = write!(
+            text,
+            "---\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n{namespace}  labels: {{{PART_OF}: quorate, {NAME_LABEL}: quorate}}\n{annotations}{secret_type}data:\n"
+        );
+        for file in files {
+            let (key, path) = entry(file);
+            let _written = writeln!(text, "  {key}: {{{{ .Files.Get \"{path}\" | {filter} }}}}");
         }
     }
     text
