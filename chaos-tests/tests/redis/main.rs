@@ -5,7 +5,7 @@
 //!   clients    application patterns: transactions, channels, queues, scans, scripts, large values
 //!   suite      commands that concern all masters or a busy one
 //!   garbage    requests that are not valid RESP
-//!   refusals   a master that lacks a replica refuses writes
+//!   refusals   a master that lacks a replica, or cannot write its files, refuses writes
 //!   users      ACL users with key prefixes
 //!   live       settings and slots change while the router serves
 //!   libraries  client libraries of five languages

@@ -323,8 +323,8 @@ impl ConnectionPool {
         locked(&self.clients_awaiting_replica).clear();
         let map = self.cluster.map();
         for routed in all {
-            // A request that waits for a replica is sent once more after its deadline, so that the client gets the
-            // actual `NOREPLICAS` error.
+            // A write that its master has refused is sent once more after its deadline, so that the client gets the
+            // master's own error.
             if now >= routed.deadline && routed.park_reason != ParkReason::NoReplica {
                 self.report_failure(&routed);
                 routed.expire();

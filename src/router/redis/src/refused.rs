@@ -4,13 +4,13 @@
 //! They stay here until the node has answered everything that their client had sent. An earlier retry would reorder the
 //! client's requests.
 //!
-//! A master that returns `NOREPLICAS` still answers reads, and may accept the very next write:
+//! A master that returns `NOREPLICAS` or `MISCONF` still answers reads, and may accept the very next write:
 //!
 //! | after a rejected write | action |
 //! |---|---|
 //! | a read | its reply is dropped, and it is retried after the write |
 //! | another rejected write | it is retried in order |
-//! | an accepted write | earlier requests are not retried: the client gets the master's replies, `NOREPLICAS` included |
+//! | an accepted write | earlier requests are not retried: the client gets the master's replies, its refusals included |
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use super::connection_task::PendingRequest;
 use super::node::Node;
 use super::replies::Reply;
 use super::ticket::{ParkReason, Retry, RoutedRequest};
-use super::wire::server_error::lacks_replicas;
+use super::wire::server_error::is_write_refused;
 
 /// Refused requests of one connection and the requests behind them, with their replies, by client.
 #[derive(Debug, Default)]
@@ -39,7 +39,7 @@ impl RejectedRequests {
         responder: &Arc<Node>,
         replaced: bool,
     ) {
-        let refused = lacks_replicas(reply.bytes());
+        let refused = is_write_refused(reply.bytes());
         // `awaits_importer`: an `ASK` names a master whose replication barrier is not available yet.
         let must_wait = routed.must_wait(reply.bytes()) || pool.awaits_importer(&routed, reply.bytes());
         if !refused && !must_wait && self.0.is_empty() {
@@ -56,7 +56,7 @@ impl RejectedRequests {
             let had_no_effect = routed.retry == Retry::ReadOnly || routed.is_redirected(reply.bytes());
             must_wait
                 || (had_no_effect
-                    && earlier.any(|(it, earlier_reply)| lacks_replicas(earlier_reply) || it.slot() == routed.slot()))
+                    && earlier.any(|(it, earlier_reply)| is_write_refused(earlier_reply) || it.slot() == routed.slot()))
         };
         if should_buffer {
             routed.mark_parked();
@@ -65,7 +65,7 @@ impl RejectedRequests {
         }
         if let Some(earlier) = self.0.get_mut(&client).filter(|_| routed.writes()) {
             // If retried, these earlier requests would be executed after this write.
-            let of_any_slot = any_lacks_replicas(earlier);
+            let of_any_slot = any_write_refused(earlier);
             let overtaken = earlier.extract_if(.., |(it, earlier_reply)| {
                 !it.is_redirected(earlier_reply) && (of_any_slot || it.slot() == routed.slot())
             });
@@ -86,9 +86,9 @@ impl RejectedRequests {
             .filter_map(|(_, pending)| client(&pending.routed))
             .collect();
         for (_, requests) in self.0.extract_if(.., |client, _| !busy.contains(client)) {
-            let lacks_replicas = any_lacks_replicas(&requests);
+            let has_refused_write = any_write_refused(&requests);
             for (ticket, reply) in requests {
-                if lacks_replicas {
+                if has_refused_write {
                     pool.park_for(ticket, ParkReason::NoReplica);
                 } else {
                     pool.retry(ticket, &reply);
@@ -98,8 +98,8 @@ impl RejectedRequests {
     }
 }
 
-fn any_lacks_replicas(requests: &[(RoutedRequest, Bytes)]) -> bool {
-    requests.iter().any(|(_, reply)| lacks_replicas(reply))
+fn any_write_refused(requests: &[(RoutedRequest, Bytes)]) -> bool {
+    requests.iter().any(|(_, reply)| is_write_refused(reply))
 }
 
 /// Identifies the request's client by the address of its reply queue, which the request keeps alive.

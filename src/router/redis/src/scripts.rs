@@ -86,7 +86,7 @@ impl Scripts {
         Some(command(&words))
     }
 
-    /// Whether a request that was answered `NOREPLICAS` has certainly had no effect.
+    /// Whether a request that was answered `NOREPLICAS` or `MISCONF` has certainly had no effect.
     ///
     /// Commands, functions and scripts that begin with `#!` are refused before they run. Any other script is refused at its first write, so it
     /// has changed no key. But it may have published a message, or made up the error: that is ruled out only if its text is known.
@@ -99,7 +99,7 @@ impl Scripts {
             return false;
         }
         if request.arg_is(0, "fcall") || request.arg_is(0, "fcall_ro") {
-            return ServerError::of(reply) == Some(ServerError::NoReplicas { before_execution: true });
+            return ServerError::of(reply) == Some(ServerError::WriteRefused { before_execution: true });
         }
         if !request.arg_is(0, "eval") && !request.arg_is(0, "eval_ro") {
             return true;
@@ -111,7 +111,7 @@ impl Scripts {
                 .any(|part| part.eq_ignore_ascii_case(word))
         };
         let is_checked_first = request.get(1).is_some_and(|script| script.starts_with(b"#!"));
-        !mentions(b"noreplicas") && (is_checked_first || !mentions(b"publish"))
+        !mentions(b"noreplicas") && !mentions(b"misconf") && (is_checked_first || !mentions(b"publish"))
     }
 }
 

@@ -60,7 +60,7 @@ pub(crate) struct RoutedRequest {
 pub(crate) enum ParkReason {
     /// No master serves it.
     NoMaster,
-    /// The master refuses writes until it has a replica.
+    /// The master refuses writes until it has a replica, or can write its files.
     NoReplica,
     /// It was redirected to a node whose address the cluster has lost.
     AddressLost,

@@ -10,7 +10,7 @@ use crate::map::SlotMap;
 use crate::replies::Reply;
 use crate::ticket::{ParkReason, RoutedRequest};
 use crate::wire::frame::text;
-use crate::wire::server_error::{ServerError, lacks_replicas};
+use crate::wire::server_error::{ServerError, is_write_refused};
 
 impl ConnectionPool {
     /// Returns the request if it may be sent to the master at `address`. Otherwise parks or refuses it.
@@ -82,7 +82,7 @@ impl ConnectionPool {
         let Some(replication_barrier) = routed.replication_barrier.take() else {
             return routed.answer(reply);
         };
-        if lacks_replicas(reply.bytes()) && self.scripts.had_no_effect(&routed.request, reply.bytes()) {
+        if is_write_refused(reply.bytes()) && self.scripts.had_no_effect(&routed.request, reply.bytes()) {
             return routed.refuse(&String::from_utf8_lossy(text(reply.bytes()).unwrap_or_default()));
         }
         routed.clear_parked();

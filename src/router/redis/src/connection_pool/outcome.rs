@@ -54,7 +54,7 @@ impl ConnectionPool {
                 self.follow_ask(routed, address);
             }
             // Other clients' writes are buffered for a retry in `refused.rs` instead.
-            ServerError::NoReplicas { .. } if routed.fallback.is_some() || routed.recipient.replies().is_none() => {
+            ServerError::WriteRefused { .. } if routed.fallback.is_some() || routed.recipient.replies().is_none() => {
                 self.park(routed);
             }
             ServerError::NoScript => match self.scripts.as_eval(&routed.request) {

@@ -21,7 +21,7 @@ use crate::ticket::Destination;
 use crate::wire::compose::{command, error, nil, null_array};
 use crate::wire::frame::{integer, is_error};
 use crate::wire::request::Request;
-use crate::wire::server_error::{ServerError, is_retryable_rejection, lacks_replicas};
+use crate::wire::server_error::{ServerError, is_retryable_rejection, is_write_refused};
 use crate::wire::slot;
 
 /// Interval between attempts to find a master.
@@ -187,7 +187,7 @@ impl Session {
                 () = self.disconnected() => return Err(()),
             };
             match reply {
-                Ok(reply) if lacks_replicas(&reply) && matches!(self.mode, ListenerMode::Store { .. }) => {
+                Ok(reply) if is_write_refused(&reply) && matches!(self.mode, ListenerMode::Store { .. }) => {
                     let now = self.pool.clock.now();
                     if now >= *refused_until.get_or_insert_with(|| self.deadline(now)) {
                         return Ok(reply);
@@ -195,7 +195,7 @@ impl Session {
                 }
                 // Redis 7.0 also returns this when the stream is migrated to another master.
                 Ok(reply) if is_stream_gone(&reply) && self.has_key(&destination, request).await => {}
-                Ok(reply) if !is_retryable_rejection(&reply) && !lacks_replicas(&reply) => {
+                Ok(reply) if !is_retryable_rejection(&reply) && !is_write_refused(&reply) => {
                     if let Some(node) = node.filter(|_| slot.is_some()) {
                         self.replies.record_write(&node);
                     }

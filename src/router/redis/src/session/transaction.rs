@@ -22,7 +22,7 @@ use crate::ticket::{Destination, Retry, RoutedRequest};
 use crate::wire::compose::{OK, error, null_array};
 use crate::wire::frame::is_error;
 use crate::wire::request::Request;
-use crate::wire::server_error::{is_retryable_rejection, lacks_replicas};
+use crate::wire::server_error::{is_retryable_rejection, is_write_refused};
 use crate::wire::slot;
 
 /// Most bytes that a transaction may have before `EXEC`.
@@ -302,7 +302,7 @@ impl Session {
         let executed = self.execute(&mut connection, &queue).await;
         self.set_ttls(queue.default_ttl.as_deref(), executed.as_ref().ok());
         match executed {
-            Ok(reply) if lacks_replicas(&reply) => self
+            Ok(reply) if is_write_refused(&reply) => self
                 .wait_for_writes(&mut connection, &queue)
                 .await
                 .unwrap_or(conflict_reply),
@@ -334,8 +334,8 @@ impl Session {
             .unwrap_or(reply))
     }
 
-    /// Waits until the master accepts writes again, by queuing and discarding the commands. Returns its `NOREPLICAS`
-    /// error at the deadline. The rejected `EXEC` has cleared the watch, so the client must retry, and an earlier retry
+    /// Waits until the master accepts writes again, by queuing and discarding the commands. Returns its
+    /// refusal at the deadline. The rejected `EXEC` has cleared the watch, so the client must retry, and an earlier retry
     /// would fail too.
     async fn wait_for_writes(&self, connection: &mut NodeConnection, queue: &Queue) -> Option<Bytes> {
         let until = self.deadline(self.pool.clock.now());
@@ -347,7 +347,7 @@ impl Session {
             let refusal = connection
                 .first_error
                 .take()
-                .filter(|first_error| lacks_replicas(first_error))?;
+                .filter(|first_error| is_write_refused(first_error))?;
             if self.pool.clock.now() >= until {
                 return Some(refusal);
             }

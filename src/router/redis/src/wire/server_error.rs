@@ -23,15 +23,15 @@ pub(crate) enum ServerError<'a> {
     Unblocked,
     /// `WAIT` has reached a replica.
     WaitOnReplica,
-    /// A write was refused because of `min-replicas-to-write`.
-    NoReplicas {
+    /// A write was refused because of `min-replicas-to-write`, or because the node cannot write its AOF or RDB file.
+    WriteRefused {
         /// Nothing had been executed. An error from inside a script names the script as well.
         before_execution: bool,
     },
     /// A transaction was discarded.
     ExecAbort {
-        /// The reason is `min-replicas-to-write`.
-        no_replicas: bool,
+        /// The reason is one of those of `WriteRefused`.
+        write_refused: bool,
     },
     /// The node does not have the script.
     NoScript,
@@ -67,6 +67,12 @@ const REJECTION_WORDINGS: [&[u8]; 7] = [
     b"on readonly replica",
 ];
 
+/// Fragments of the servers' own `MISCONF` messages.
+const MISCONF_WORDINGS: [&[u8]; 2] = [
+    b"Errors writing to the AOF file",
+    b"is configured to save RDB snapshots",
+];
+
 impl<'a> ServerError<'a> {
     /// Classifies a whole reply; `None` if it is not an error. It never allocates.
     #[inline]
@@ -96,11 +102,17 @@ impl<'a> ServerError<'a> {
             b"UNBLOCKED" if text.starts_with(b"the stream key no longer exists") => Self::StreamGone,
             b"UNBLOCKED" => Self::Unblocked,
             b"ERR" if text.starts_with(b"WAIT cannot be used with replica") => Self::WaitOnReplica,
-            b"NOREPLICAS" => Self::NoReplicas {
+            b"NOREPLICAS" => Self::WriteRefused {
                 before_execution: text == b"Not enough good replicas to write.",
             },
+            b"MISCONF" => Self::WriteRefused {
+                before_execution: MISCONF_WORDINGS.iter().any(|wording| contains(text, wording))
+                    && !contains(text, b" script: "),
+            },
             b"EXECABORT" => Self::ExecAbort {
-                no_replicas: text.starts_with(b"Transaction discarded because of: NOREPLICAS "),
+                write_refused: text
+                    .strip_prefix(b"Transaction discarded because of: ")
+                    .is_some_and(|why| why.starts_with(b"NOREPLICAS ") || why.starts_with(b"MISCONF ")),
             },
             b"NOSCRIPT" => Self::NoScript,
             b"NOTBUSY" => Self::NotBusy,
@@ -131,12 +143,12 @@ pub(crate) fn is_retryable_rejection(reply: &[u8]) -> bool {
     )
 }
 
-/// Whether a master has refused a write or a whole transaction because of `min-replicas-to-write`.
+/// Whether a master has refused a write or a whole transaction with `NOREPLICAS` or `MISCONF`. It still answers reads.
 #[inline]
-pub(crate) fn lacks_replicas(reply: &[u8]) -> bool {
+pub(crate) fn is_write_refused(reply: &[u8]) -> bool {
     matches!(
         ServerError::of(reply),
-        Some(ServerError::NoReplicas { .. } | ServerError::ExecAbort { no_replicas: true })
+        Some(ServerError::WriteRefused { .. } | ServerError::ExecAbort { write_refused: true })
     )
 }
 
@@ -146,8 +158,11 @@ pub(crate) fn has_server_wording(reply: &[u8]) -> bool {
     if let [Some(b"-MOVED" | b"-ASK"), Some(slot), Some(address), None] = std::array::from_fn(|_| words.next()) {
         return str::from_utf8(slot).is_ok_and(|slot| slot.parse::<u16>().is_ok()) && address.contains(&b':');
     }
-    let contains = |wording: &&[u8]| reply.windows(wording.len()).any(|part| part == *wording);
-    REJECTION_WORDINGS.iter().any(contains)
+    REJECTION_WORDINGS.iter().any(|wording| contains(reply, wording))
+}
+
+fn contains(text: &[u8], fragment: &[u8]) -> bool {
+    text.windows(fragment.len()).any(|part| part == fragment)
 }
 
 #[cfg(test)]
@@ -173,21 +188,21 @@ mod tests {
             ),
             (
                 "NOREPLICAS Not enough good replicas to write.",
-                ServerError::NoReplicas { before_execution: true },
+                ServerError::WriteRefused { before_execution: true },
             ),
             (
                 "NOREPLICAS Not enough good replicas to write. script: f",
-                ServerError::NoReplicas {
+                ServerError::WriteRefused {
                     before_execution: false,
                 },
             ),
             (
                 "EXECABORT Transaction discarded because of: NOREPLICAS Not enough",
-                ServerError::ExecAbort { no_replicas: true },
+                ServerError::ExecAbort { write_refused: true },
             ),
             (
                 "EXECABORT Transaction discarded because of previous errors.",
-                ServerError::ExecAbort { no_replicas: false },
+                ServerError::ExecAbort { write_refused: false },
             ),
             (
                 "NOPERM User u has no permissions to run the 'multi' command",
@@ -210,6 +225,22 @@ mod tests {
             );
         }
         assert_eq!(ServerError::of(b"+MOVED 7 db1:6379\r\n"), None);
+    }
+
+    #[test]
+    fn only_a_servers_own_misconf_precedes_execution() {
+        const AOF: &str = "MISCONF Errors writing to the AOF file: No space left on device";
+        for (line, before_execution) in [
+            (AOF.to_owned(), true),
+            (format!("{AOF} script: f, on @user_function:2."), false),
+            ("MISCONF the model has no weights".to_owned(), false),
+        ] {
+            let reply = format!("-{line}\r\n");
+            let expected = ServerError::WriteRefused { before_execution };
+            assert_eq!(ServerError::of(reply.as_bytes()), Some(expected), "{line}");
+        }
+        let aborted = format!("-EXECABORT Transaction discarded because of: {AOF}\r\n");
+        assert!(is_write_refused(aborted.as_bytes()));
     }
 
     #[test]
