@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use quorate_chaos::redis::{Cluster, Layout, Server, Writer};
 use quorate_chaos::wait::until;
 
@@ -209,6 +209,27 @@ fn a_server_is_added_beside_one_that_was_removed() -> Result<()> {
         !cluster.second_replica(0).leads()? && cluster.second_replica(1).call("CLUSTER NODES")?.lines().count() == 1
     );
     Ok(())
+}
+
+/// Regression: a handshake that completed after the reset brought the server back, and `redis remove` reported success.
+///
+/// Scenario: A master meets a Redis server again just after its removal. The server is out when the command ends.
+#[test]
+fn a_server_that_is_met_during_its_removal_is_removed_again() -> Result<()> {
+    let cluster = up(&Layout::of(7))?;
+    let (master, removed) = (cluster.master(), cluster.second_replica(0));
+    let verb = format!("redis remove {} {}", removed.address(), master.address());
+    let output = std::thread::scope(|scope| {
+        let removal = scope.spawn(|| cluster.control.quorate(&verb));
+        until("the reset", || Ok(removed.call("CLUSTER MYID")? != removed.id))?;
+        master.meet(removed)?;
+        removal.join().map_err(|_| anyhow!("the removal has panicked"))?
+    })?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    stays("the removed server is out", WATCHED, || {
+        let members = master.call("CLUSTER NODES")?.lines().count();
+        Ok(members == 6 && removed.call("CLUSTER NODES")?.lines().count() == 1)
+    })
 }
 
 /// Regression: after a single poll of 600 ms, `redis add` refused a server that was syncing its files.

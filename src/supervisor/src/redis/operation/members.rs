@@ -19,6 +19,8 @@ const POLL_PAUSE: Duration = Duration::from_millis(200);
 const JOIN_POLLS_MAX: usize = 100;
 /// The most polls of a new replica that has not started its first synchronization, ten seconds in total.
 const SYNC_POLLS_MAX: u32 = 50;
+/// How often one removal resets a server that keeps rejoining the cluster.
+const RESETS_MAX: u32 = 3;
 
 /// What the server at `address` reported about itself and the cluster.
 pub(super) fn server_at<'a>(observations: &'a Observations, address: &str) -> Result<&'a View, OperationError> {
@@ -62,7 +64,8 @@ pub(super) async fn add(session: &mut Session<'_>, new: &JoinRequest) -> Result<
         session.execute(&[step], &joined).await?;
     }
     await_initial_sync(session, &server.id).await?;
-    finish(session).await
+    session.pause(GOSSIP_DELAY).await?;
+    Ok(repair(session, Policy::Store).await?.0)
 }
 
 /// Whether `node` must first be vacated: its slots migrated to other masters. A dead node has nothing that could move.
@@ -110,16 +113,67 @@ pub(super) async fn remove(
             .get(address)
             .is_none_or(|observation| !is_at_address(node, observation))
     });
+    session.pause(GOSSIP_DELAY).await?;
+    // The address of a dead node may belong to its successor, which must stay.
+    let reset = observations
+        .iter()
+        .find(|(_, observation)| is_at_address(node, observation));
+    if let Some((address, _)) = reset {
+        Box::pin(keep_out(session, address)).await?;
+    }
     let name = quorate_model::redis::name_of(&report.members.unwrap_or_default(), node);
     session
         .host
         .warn(format!("{name} is out of the cluster: stop its server"));
-    finish(session).await
+    Ok(repair(session, Policy::Store).await?.0)
 }
 
-async fn finish(session: &mut Session<'_>) -> Result<HealthReport, OperationError> {
-    session.pause(GOSSIP_DELAY).await?;
-    Ok(repair(session, Policy::Store).await?.0)
+/// Removes the server at `address` again if it has rejoined under a new ID since its reset.
+///
+/// `CLUSTER FORGET` bans only the old ID. A handshake that a member had begun with the address still completes, which
+/// can take seconds on Valkey, and the next repair would introduce the server to all other members.
+async fn keep_out(session: &mut Session<'_>, address: &str) -> Result<(), OperationError> {
+    let mut resets = 1;
+    for _ in 0..JOIN_POLLS_MAX {
+        let (observations, _) = session.check(Policy::Store).await?;
+        match membership(&observations, address) {
+            Membership::Out => return Ok(()),
+            Membership::Handshake => session.pause(POLL_PAUSE).await?,
+            Membership::Known(_) if resets == RESETS_MAX => break,
+            Membership::Known(node) => {
+                let steps = plan_removal(&observations, node).map_err(OperationError::refused)?;
+                session.execute(&steps, &observations).await?;
+                resets += 1;
+                session.pause(GOSSIP_DELAY).await?;
+            }
+        }
+    }
+    Err(OperationError::failed(
+        format!("{address} was emptied, but it keeps rejoining the cluster"),
+        "stop its server, then run `quorate redis check`",
+    ))
+}
+
+/// What the other nodes know of a server.
+enum Membership<'a> {
+    Out,
+    /// A node has begun a handshake with its address.
+    Handshake,
+    /// A node lists it under its current ID.
+    Known(&'a NodeId),
+}
+
+fn membership<'a>(observations: &'a Observations, address: &str) -> Membership<'a> {
+    let lines = || {
+        let lines = reachable_views(observations).flat_map(|view| view.nodes.values());
+        lines.filter(|line| !line.myself && line.address.as_deref() == Some(address))
+    };
+    let is_current = |id| observations.get(address).is_some_and(|it| is_at_address(id, it));
+    match lines().find(|line| is_current(&line.id)) {
+        Some(line) => Membership::Known(&line.id),
+        None if lines().any(|line| line.handshake) => Membership::Handshake,
+        None => Membership::Out,
+    }
 }
 
 /// Gives a new server the ACL users of a master, before any client is sent there. An account without `ACL` may still add servers.
