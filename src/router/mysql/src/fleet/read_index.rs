@@ -10,6 +10,9 @@ use quorate_model::mariadb::RouteTable;
 use quorate_model::{Epoch, Moment};
 use tokio::sync::{Notify, watch};
 
+/// How long the shortest round trip is remembered, since the network or the primary may change.
+const FASTEST_AGE_MAX: Duration = Duration::from_secs(60);
+
 /// Shared by the monitor, which samples, and the sessions.
 #[derive(Debug, Default)]
 pub(crate) struct ReadIndex {
@@ -26,6 +29,8 @@ pub(crate) struct IndexState {
     pub(crate) sequence: u64,
     /// Moving average of the queries' round trip.
     pub(crate) round_trip: Duration,
+    /// The shortest recent round trip, and when it ended.
+    fastest: Option<(Duration, Moment)>,
     /// Set while no query can succeed.
     pub(crate) outage: Option<Outage>,
     /// The epoch, and whether it has an elected and an open primary.
@@ -66,8 +71,13 @@ impl ReadIndex {
     pub(crate) fn sampled(&self, epoch: Epoch, sent: Moment, sequence: u64, now: Moment) {
         self.update(epoch, |state| {
             (state.sent, state.sequence, state.outage) = (sent, sequence, None);
-            // Cap the sample, so that one stall does not make slow reads count as light reads.
-            let took = now.since(sent).min(state.round_trip * 4 + Duration::from_millis(1));
+            let took = now.since(sent);
+            let kept = state
+                .fastest
+                .filter(|(fastest, at)| *fastest < took && now.since(*at) < FASTEST_AGE_MAX);
+            let (fastest, _) = *state.fastest.insert(kept.unwrap_or((took, now)));
+            // Leave out queueing. Otherwise slow reads count as light when the primary is busy, and all stay there.
+            let took = took.min(fastest * 4 + Duration::from_millis(1));
             state.round_trip = (state.round_trip * 7 + took) / 8;
         });
     }
@@ -134,6 +144,32 @@ mod tests {
         assert!(index.requested().now_or_never().is_some());
         index.failed(Epoch(1), false, AT(50));
         assert!(late.now_or_never().is_some());
+    }
+
+    /// The round trip after `seconds` of consecutive queries, whose durations in microseconds repeat `pattern`.
+    fn round_trip_after(seconds: u64, pattern: &[u64]) -> Duration {
+        let index = ReadIndex::default();
+        index.enter((Epoch(1), false, true), AT(0));
+        index.sampled(Epoch(1), AT(0), 7, AT(300));
+        let (mut now, mut durations) = (300, pattern.iter().cycle());
+        while now < seconds * 1_000_000 {
+            let took = durations.next().unwrap();
+            index.sampled(Epoch(1), AT(now), 7, AT(now + took));
+            now += took;
+        }
+        index.state().round_trip
+    }
+
+    /// Regression: with a round trip of tens of milliseconds, heavy reads counted as light and kept the primary busy.
+    #[test]
+    fn queueing_on_the_primary_does_not_count_as_round_trip() {
+        assert!(round_trip_after(30, &[60_000]) < Duration::from_millis(3));
+        assert!(round_trip_after(90, &[60_000, 60_000, 60_000, 300]) < Duration::from_millis(3));
+    }
+
+    #[test]
+    fn a_slower_network_counts_after_a_minute() {
+        assert!(round_trip_after(70, &[20_000]) > Duration::from_millis(19));
     }
 
     #[test]
