@@ -14,6 +14,8 @@ use crate::bench::{Figure, Unit};
 
 /// Limit for the replicas to apply one run, so that they do not take CPU from the next.
 const CATCH_UP_MAX: Duration = Duration::from_secs(60);
+/// The lag is the age of the newest heartbeat row, which is written every 250 ms. So it can stay near that when idle.
+const CAUGHT_UP_LAG_MS: u64 = 500;
 
 /// Throughput and p99 of `oltp_read_write` through the router, divided by those on the Unix socket of the same primary.
 /// The baseline for two hops is two HAProxies with TLS between them, in front of that socket. Commits wait for a replica
@@ -39,7 +41,10 @@ pub fn read_write_cost(stage: &Stage<'_>, plan: &Plan, progress: impl Fn(&str)) 
     for &connections in &plan.connections {
         let run = |path| {
             stage.lab.wait("the replicas have caught up", CATCH_UP_MAX, |status| {
-                status.nodes.iter().all(|node| node.lag_ms.is_none_or(|lag| lag < 200))
+                status
+                    .nodes
+                    .iter()
+                    .all(|node| node.lag_ms.is_none_or(|lag| lag < CAUGHT_UP_LAG_MS))
             })?;
             sysbench::run(
                 path,
