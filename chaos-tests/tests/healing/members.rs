@@ -81,19 +81,23 @@ fn a_replica_that_all_forgot_can_take_over() -> Result<()> {
     cluster.heals()
 }
 
+/// Restarts a server at its address without its files, so that it gets a new node id. Returns the old id.
+fn restart_on_empty_disk(server: &mut Server) -> Result<String> {
+    server.kill()?;
+    std::fs::remove_dir_all(&server.folder)?;
+    std::fs::create_dir(&server.folder)?;
+    server.start()?;
+    let new = server.call("CLUSTER MYID")?;
+    Ok(std::mem::replace(&mut server.id, new))
+}
+
 /// Redis restores a forgotten node after sixty seconds if any node still knows it.
 ///
 /// Scenario: A Redis replica restarts on an empty disk with a new node id. It joins, and its old id stays forgotten.
 #[test]
 fn the_id_of_a_replaced_node_stays_forgotten() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
-    let server = cluster.replica_mut();
-    server.kill()?;
-    std::fs::remove_dir_all(&server.folder)?;
-    std::fs::create_dir(&server.folder)?;
-    server.start()?;
-    let new = server.call("CLUSTER MYID")?;
-    let ghost = std::mem::replace(&mut server.id, new);
+    let ghost = restart_on_empty_disk(cluster.replica_mut())?;
     until("a replica", || cluster.replica().follows(cluster.master()))?;
     let is_gone = || {
         let lists: Result<String> = cluster
@@ -229,6 +233,37 @@ fn a_server_that_is_met_during_its_removal_is_removed_again() -> Result<()> {
     stays("the removed server is out", WATCHED, || {
         let members = master.call("CLUSTER NODES")?.lines().count();
         Ok(members == 6 && removed.call("CLUSTER NODES")?.lines().count() == 1)
+    })
+}
+
+/// Scenario: A dead Redis node is removed by its id after a new server has joined at its address. That server stays.
+#[test]
+fn removing_a_dead_node_leaves_the_server_at_its_address_alone() -> Result<()> {
+    let mut cluster = up(&Layout::of(6))?;
+    // The supervisors would forget the dead node before the command does.
+    let paused = cluster.control.quorate("pause --cluster cache --why replacement")?;
+    ensure!(paused.status.success(), "{paused:?}");
+    let dead = restart_on_empty_disk(cluster.replica_mut())?;
+    let (master, successor) = (cluster.master(), cluster.replica());
+    successor.meet(master)?;
+    until("the master to be known", || {
+        Ok(successor.call(&format!("CLUSTER REPLICATE {}", master.id))? == "OK")
+    })?;
+    cluster.heals()?;
+    ensure!(master.call("CLUSTER NODES")?.contains(&dead));
+
+    let output = cluster
+        .control
+        .quorate(&format!("redis remove {dead} {}", master.address()))?;
+    ensure!(output.status.success(), "{output:?}");
+    ensure!(!master.call("CLUSTER NODES")?.contains(&dead));
+    ensure!(successor.call("CLUSTER MYID")? == successor.id && successor.follows(master)?);
+    until("a status without faults", || {
+        let mut findings = cluster.control.leader()?.1.findings;
+        // These servers run without agents.
+        findings.retain(|finding| finding.code.as_str() != "node.unattended");
+        ensure!(findings.is_empty(), "{findings:#?}");
+        Ok(true)
     })
 }
 
