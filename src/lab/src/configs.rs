@@ -12,8 +12,9 @@ use super::dir::LabDir;
 const CONNECTIONS_MAX: u16 = 16_384;
 /// How long a volume server may be away: long enough for a restart, and short enough for interactive use.
 const VOLUME_GRACE_S: u32 = 10;
-/// How long routers hold a request. Generous, for a busy machine; Redis's own failover still takes longer.
-const REDIS_WAIT_MS: u64 = 5000;
+/// How long routers hold a request: longer than on a site, for a busy machine. It must stay under five seconds, after
+/// which redis-py by default sends the request again, so that both copies could be executed.
+const REDIS_WAIT_MS: u64 = 4000;
 const S3_WAIT_MS: u64 = 60_000;
 
 /// Writes the files of the supervisors, the MariaDB agents, the routers and the backup worker.
