@@ -171,6 +171,13 @@ fn a_platform_of_0_3_0_keeps_its_defaults_without_naming_them() {
     assert_ne!(kept["triton-default program"], "tritonserver");
 }
 
+#[test]
+fn a_platform_of_0_4_0_keeps_the_settings_of_its_lock_file() {
+    let folder = Folder::of("cc39f40a", "ai-platform");
+    assert!(folder.dir.join("quorate.lock").exists());
+    assert_eq!(folder.assert_keeps_its_settings()["triton target"], "inference-route");
+}
+
 /// Release 0.1.0 had no such key, and its overlay has no SeaweedFS.
 #[test]
 fn a_store_without_the_default_policy_does_not_get_it() {
@@ -179,9 +186,10 @@ fn a_store_without_the_default_policy_does_not_get_it() {
     assert_eq!(folder.assert_keeps_its_settings()["seaweedfs default_policy"], false);
 }
 
+/// The platforms of these releases have no lock file yet.
 #[test]
 fn the_first_run_already_guards_clusters_and_the_filers_database() {
-    for commit in &RELEASES[2..] {
+    for commit in ["a4689aa4", "5cbeefc5"] {
         for (from, to, refusal) in [
             (
                 "secrets:",

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 /// The releases, oldest first.
-const RELEASES: [&str; 4] = ["c280cad", "419b4bb8", "a4689aa4", "5cbeefc5"];
+const RELEASES: [&str; 5] = ["c280cad", "419b4bb8", "a4689aa4", "5cbeefc5", "cc39f40a"];
 
 const BINARY: &str = env!("CARGO_BIN_EXE_quorate");
 

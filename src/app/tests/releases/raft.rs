@@ -168,17 +168,31 @@ async fn log_format_2_opens_whole() {
 
 #[tokio::test]
 async fn log_format_3_opens_whole() {
-    assert_format_3("a4689aa4").await;
+    assert_redis_map_and_policies(&*opens_whole("a4689aa4", 3).await, "a4689aa4");
 }
 
 #[tokio::test]
 async fn the_log_of_0_3_opens_whole() {
-    assert_format_3("5cbeefc5").await;
+    assert_redis_map_and_policies(&*opens_whole("5cbeefc5", 3).await, "5cbeefc5");
 }
 
-async fn assert_format_3(commit: &str) {
-    let tier = opens_whole(commit, 3).await;
-    assert_redis_map(&tier, commit);
+/// No report has the watermarks, so the expected values are copied from entry 2073 of the recorded log.
+#[tokio::test]
+async fn log_format_4_opens_whole() {
+    let tier = opens_whole("cc39f40a", 4).await;
+    assert_redis_map_and_policies(&tier, "cc39f40a");
+    let cluster = read_json("cc39f40a", "lab.json")["cluster"].take();
+    let state = tier.mariadb(&cluster.as_str().unwrap().into()).unwrap();
+    let expected = json!({
+        "m1": {"incarnation": "m1-c6f6c3dc682b11ea", "gtid": "0-11-3000000000009"},
+        "m2": {"incarnation": "m2-8f616c1ae8357469", "gtid": "0-11-3000000000023"},
+        "m3": {"incarnation": "m3-d1ed8c972941d7d2", "gtid": "0-11-3000000000022"},
+    });
+    assert_eq!(json!(state.watermarks), expected);
+}
+
+fn assert_redis_map_and_policies(tier: &Tier, commit: &str) {
+    assert_redis_map(tier, commit);
     let state = json!(tier.seaweedfs_records.values().next().unwrap().state);
     let expected = json!({
         "_data_logs": {"copies": 2, "minimum": 1, "apart": "servers"},

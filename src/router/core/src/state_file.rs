@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn the_file_of_each_release_loads() {
-        for commit in ["c280cad", "419b4bb8", "a4689aa4", "5cbeefc5"] {
+        for commit in ["c280cad", "419b4bb8", "a4689aa4", "5cbeefc5", "cc39f40a"] {
             let release = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../app/tests/releases/{commit}"));
             let status = fs::read(release.join("raft-snapshot/status.json")).unwrap();
             let status = &serde_json::from_slice::<serde_json::Value>(&status).unwrap()["clusters"][0];
